@@ -131,7 +131,7 @@ def capacity(
     """
     from kschedctl.operations.capacity.api import CapacityQuestion
     from kschedctl.operations.capacity.api import capacity as run_request
-    from kschedctl.sources.paths import rereadable
+    from kschedctl.sources.loading.paths import rereadable
     from kschedctl.whatif.capacity.headroom import parse_headroom
     from kschedctl.whatif.manifests import has_pods
 

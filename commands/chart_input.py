@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 from kschedctl.errors import KschedError, problems_of
-from kschedctl.sources.charts import add_values_hint, is_chart
+from kschedctl.sources.manifests.charts import add_values_hint, is_chart
 
 from .chart_options import ChartOptions, check_chart_inputs
 

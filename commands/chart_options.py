@@ -12,8 +12,8 @@ from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.gitops.charts.options import RESET_THEN_REUSE_VALUES, RESET_VALUES, HelmOptions
-from kschedctl.sources.charts import ChartReference, is_chart, refuse_broken_package
-from kschedctl.sources.overwrite_guard import check_input, replaces_files
+from kschedctl.sources.files.overwrite_guard import check_input, replaces_files
+from kschedctl.sources.manifests.charts import ChartReference, is_chart, refuse_broken_package
 
 from .durations import render_timeout
 
@@ -96,7 +96,7 @@ def check_chart_inputs(manifests: Sequence[str], options: HelmOptions) -> None:
     if not (replaces_files() and (charts := list(filter(is_chart, manifests)))):
         return
     from kschedctl.gitops.charts.values import assignments_of  # slow to import
-    from kschedctl.sources.paths import check_input_path
+    from kschedctl.sources.loading.paths import check_input_path
 
     for chart in charts:
         if not isinstance(chart, ChartReference):

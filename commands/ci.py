@@ -25,7 +25,7 @@ from urllib.parse import quote
 from urllib.request import HTTPRedirectHandler, Request, build_opener
 
 from kschedctl.reports.masking import without_values
-from kschedctl.sources.checkout_links import CHECKOUT_VARIABLE
+from kschedctl.sources.files.checkout_links import CHECKOUT_VARIABLE
 
 _OPTIONS: Final = {
     "GATE_MANIFESTS": "--filename",

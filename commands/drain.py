@@ -122,7 +122,7 @@ def drain(
     Exit codes: 0 the nodes drain and all replacement pods are scheduled, 1 the drain is blocked or leaves pods
     pending, 2 error. With --strict-caveats, an uncertain result also gives 2.
     """
-    from kschedctl.objects.node_selection import selector_target
+    from kschedctl.objects.nodes.node_selection import selector_target
     from kschedctl.operations.drain.api import DrainQuestion
     from kschedctl.operations.drain.api import drain as run_request
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings

@@ -12,7 +12,7 @@ from typing import Any, Final
 import typer
 
 from kschedctl.errors import KschedError, PluginError, problems_of
-from kschedctl.sources.atomic_write import replace_together
+from kschedctl.sources.files.atomic_write import replace_together
 
 from .messages import print_stderr
 from .short_help import COMMON_FLAGS

@@ -96,7 +96,7 @@ class SuggestionOptions(Struct, frozen=True):
     def fix_costs(self) -> Mapping[str, float]:
         """Return the cost of each kind of fix, from `--costs` or the defaults."""
         from kschedctl.diagnosis.causes.steps.costs import COSTS, parse_costs
-        from kschedctl.sources.document import load_document
+        from kschedctl.sources.parsing.document import load_document
 
         return COSTS if self.costs is None else parse_costs(load_document(str(self.costs)).data, str(self.costs))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.objects.node_selection import select_nodes, selector_target
+from kschedctl.objects.nodes.node_selection import select_nodes, selector_target
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.node import explain_node, list_nodes
 from kschedctl.reports.node.model import NodeExplanation

@@ -175,10 +175,10 @@ def gate(
     """
     from kschedctl.operations.gate.api import gate as run_gate
     from kschedctl.operations.shared.inputs.options import SimulationOptions
-    from kschedctl.sources.atomic_write import open_atomic
-    from kschedctl.sources.charts import is_chart
-    from kschedctl.sources.checkout_links import CHECKOUT_VARIABLE, confine_links
-    from kschedctl.sources.content import RECURSIVE_SUFFIX
+    from kschedctl.sources.files.atomic_write import open_atomic
+    from kschedctl.sources.files.checkout_links import CHECKOUT_VARIABLE, confine_links
+    from kschedctl.sources.files.content import RECURSIVE_SUFFIX
+    from kschedctl.sources.manifests.charts import is_chart
     from kschedctl.whatif.scenarios.capacity_limits import parse_max_utilization
 
     from .gate_arguments import cluster_glob_warnings, split_gate_arguments
@@ -283,7 +283,7 @@ def _rendered_base(directories: Sequence[str] | None) -> list[str]:
 
 def _is_absent(directory: str) -> bool:
     """Return whether there is nothing to render. The gate decides whether that is a new or deleted application."""
-    from kschedctl.sources.paths import is_empty_directory
+    from kschedctl.sources.loading.paths import is_empty_directory
 
     return not os.path.exists(directory) or is_empty_directory(directory)
 

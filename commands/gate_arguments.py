@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from kschedctl.errors import KschedError, UsageError
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.similar_names import closest_name
-from kschedctl.sources.charts import is_chart
-from kschedctl.sources.content import RECURSIVE_SUFFIX, Input
-from kschedctl.sources.document import Document, read_documents
-from kschedctl.sources.paths import rereadable, resolve
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.similar_names import closest_name
+from kschedctl.sources.files.content import RECURSIVE_SUFFIX, Input
+from kschedctl.sources.loading.paths import rereadable, resolve
+from kschedctl.sources.manifests.charts import is_chart
+from kschedctl.sources.parsing.document import Document, read_documents
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 _GROUP: Final = "kschedctl.dev"
 _OPTION_VALUES: Final = {"--survive": r"(node|zone)s?=\d+", "--max-utilization": r"[-\w./]+=[\d.]+%"}

@@ -38,7 +38,7 @@ from .options import CLUSTER_VARIABLE, ClusterOptions, SchedulerOptions
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.framework.timings import Timings
     from kschedctl.live import Connection
-    from kschedctl.sources.custom_workloads import PodTemplates
+    from kschedctl.sources.operators.custom_workloads import PodTemplates
 
     from .question_scope import QuestionScope
 
@@ -202,7 +202,7 @@ def read_pod_templates(cluster: ClusterOptions) -> PodTemplates | None:
     """Read the file of `--pod-templates`, if there is one."""
     if cluster.pod_templates is None:
         return None
-    from kschedctl.sources.custom_workloads import load_pod_templates
+    from kschedctl.sources.operators.custom_workloads import load_pod_templates
 
     return load_pod_templates(str(cluster.pod_templates))
 

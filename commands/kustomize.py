@@ -10,9 +10,9 @@ from typing import Final
 
 from kschedctl.errors import InputError, UsageError
 from kschedctl.gitops.processes import run_process
-from kschedctl.sources.checkout_links import check_links, checkout_of, real_path
-from kschedctl.sources.content import KUSTOMIZE_PREFIX, RenderedManifests
 from kschedctl.sources.credentials import mask_credentials
+from kschedctl.sources.files.checkout_links import check_links, checkout_of, real_path
+from kschedctl.sources.files.content import KUSTOMIZE_PREFIX, RenderedManifests
 
 from .durations import RENDER_TIMEOUT_VARIABLE, render_timeout
 from .messages import print_stderr

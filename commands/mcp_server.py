@@ -17,7 +17,7 @@ from kschedctl._version import __version__
 from kschedctl.errors import KschedError, UsageError, problems_of
 from kschedctl.observer import SilentObserver
 from kschedctl.operations.cluster import Cluster
-from kschedctl.sources.schema_messages import SchemaMessages, violations
+from kschedctl.sources.parsing.schema_messages import SchemaMessages, violations
 
 from .mcp_results import shortened, tool_result
 from .mcp_tools import ask, scope_of

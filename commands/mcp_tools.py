@@ -11,9 +11,9 @@ from kschedctl.errors import UsageError
 from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.explain.node import list_nodes
 from kschedctl.reports.report_list import ReportList
-from kschedctl.sources.content import Input, RenderedManifests
+from kschedctl.sources.files.content import Input, RenderedManifests
+from kschedctl.sources.loading.paths import ResolvedInputs, ResolvedPath
 from kschedctl.sources.namespacing import explicit_namespace
-from kschedctl.sources.paths import ResolvedInputs, ResolvedPath
 from kschedctl.whatif.manifests import has_pods
 from kschedctl.whatif.risks.effects import RiskEffect
 

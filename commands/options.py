@@ -246,7 +246,7 @@ Namespace = Annotated[
 
 def mark_recursive(paths: Iterable[Path | str], *, recursive: bool) -> list[str]:
     """Convert paths to strings, marking directories for recursive reading if requested."""
-    from kschedctl.sources.content import RECURSIVE_SUFFIX
+    from kschedctl.sources.files.content import RECURSIVE_SUFFIX
 
     return [
         path.rstrip("/") + RECURSIVE_SUFFIX if recursive and os.path.isdir(path) else path for path in map(str, paths)

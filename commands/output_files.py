@@ -12,7 +12,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kschedctl.errors import InputError, KschedError, Place, UsageError
-from kschedctl.sources.overwrite_guard import OutputTarget, check_input, is_same_file, protect_inputs, replaces_files
+from kschedctl.sources.files.overwrite_guard import (
+    OutputTarget,
+    check_input,
+    is_same_file,
+    protect_inputs,
+    replaces_files,
+)
 
 if TYPE_CHECKING:
     from typer._click import Parameter
@@ -42,8 +48,8 @@ def _report_file(argument: str, _: _Options) -> Iterator[OutputTarget]:
 
 
 def _snapshot_files(path: str, options: _Options) -> Iterator[OutputTarget]:
-    from kschedctl.sources.list_writer import directory_files, is_own_list
-    from kschedctl.sources.snapshot import KIND
+    from kschedctl.sources.snapshots.list_writer import directory_files, is_own_list
+    from kschedctl.sources.snapshots.snapshot import KIND
 
     if "redact" not in options:  # `render` guards its own directory
         return
@@ -136,9 +142,9 @@ def _check_path(flag: str, argument: str) -> None:
 
 
 def _check_argument(flag: str, argument: str, *, recursive: bool) -> None:
-    from kschedctl.sources.content import RECURSIVE_SUFFIX, STDIN
-    from kschedctl.sources.paths import check_input_path
-    from kschedctl.sources.repository import Repository
+    from kschedctl.sources.files.content import RECURSIVE_SUFFIX, STDIN
+    from kschedctl.sources.loading.paths import check_input_path
+    from kschedctl.sources.manifests.repository import Repository
 
     if argument == STDIN:
         with suppress(OSError):  # a caller's stream in memory has no descriptor
@@ -155,9 +161,9 @@ def _check_argument(flag: str, argument: str, *, recursive: bool) -> None:
 
 def _has_kind(kind: str, path: str) -> bool:
     """Return whether a file holds only documents of one of kschedctl's own kinds."""
-    from kschedctl.sources.content import Input
-    from kschedctl.sources.document import parse
-    from kschedctl.sources.snapshot import API_VERSION
+    from kschedctl.sources.files.content import Input
+    from kschedctl.sources.parsing.document import parse
+    from kschedctl.sources.snapshots.snapshot import API_VERSION
 
     try:
         parsed = parse(Input(path))

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from kschedctl.errors import UsageError
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_selection import match_node_name
+from kschedctl.objects.nodes.node_selection import match_node_name
 from kschedctl.objects.pod import Pod
 
 if TYPE_CHECKING:

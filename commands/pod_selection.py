@@ -15,9 +15,9 @@ from kschedctl.diagnosis.findings.checks.past_preemptions import may_have_evicti
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.observer import SILENT
 from kschedctl.operations.explain.joint_trials import explain_together
 from kschedctl.operations.shared.inputs.manifests import read_manifests
@@ -35,8 +35,8 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import Caveat, NamedObject, Report
+from kschedctl.sources.loading.paths import rereadable
 from kschedctl.sources.namespacing import explicit_namespace
-from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.writers.formats import Format
 

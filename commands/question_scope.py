@@ -10,11 +10,11 @@ from msgspec import Struct
 
 from kschedctl.errors import KschedError
 from kschedctl.objects.kind_names import find_kind
-from kschedctl.sources.charts import is_chart
-from kschedctl.sources.content import RenderedManifests
+from kschedctl.sources.files.content import RenderedManifests
 from kschedctl.sources.load import load
+from kschedctl.sources.manifests.charts import is_chart
 from kschedctl.sources.namespacing import explicit_namespace
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 if TYPE_CHECKING:
     from kschedctl.live.names import NameScope

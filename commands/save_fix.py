@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 import typer
 
 from kschedctl.errors import UsageError
-from kschedctl.sources.overwrite_guard import is_same_file
+from kschedctl.sources.files.overwrite_guard import is_same_file
 
 from .messages import print_stderr
 
@@ -65,7 +65,7 @@ def save_first_fix(fix_file: FixFile | None, fixes: Sequence[FixReport]) -> None
     if not fixes:
         print_stderr(f"no verified fix to save, so {fix_file.path} was not written", "warning")
         return
-    from kschedctl.sources.atomic_write import open_atomic
+    from kschedctl.sources.files.atomic_write import open_atomic
     from kschedctl.whatif.scenarios.changes_file import changes_document
 
     fix = fixes[0]
@@ -86,8 +86,8 @@ def _file_text(fix_file: FixFile, document: dict[str, Any]) -> str:
     """Return the new content. Earlier changes keep their format, and a new file's name sets its format."""
     import json
 
-    from kschedctl.sources.content import Input
-    from kschedctl.sources.document import parse
+    from kschedctl.sources.files.content import Input
+    from kschedctl.sources.parsing.document import parse
     from kschedctl.whatif.scenarios.changes_file import change_documents
     from kschedctl.writers.yaml_text import yaml_text
 

@@ -32,7 +32,7 @@ from .options import (
 
 if TYPE_CHECKING:
     from kschedctl.sources.load import LoadedObjects
-    from kschedctl.sources.snapshot import Snapshot
+    from kschedctl.sources.snapshots.snapshot import Snapshot
 
 INFO_WRITERS = REPORT_KINDS["SnapshotInfo"].writers
 DIFF_WRITERS = REPORT_KINDS["SnapshotDiff"].writers
@@ -165,7 +165,7 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
     from msgspec.structs import replace
 
     from kschedctl.reports.snapshot.info import snapshot_info
-    from kschedctl.sources.missing_kinds import are_nodes_forbidden
+    from kschedctl.sources.snapshots.missing_kinds import are_nodes_forbidden
 
     from .output import print_report
 
@@ -255,7 +255,7 @@ def convert(
 @expand_option_groups
 def rbac(output_options: ViewOutputOptions) -> int:
     """Print a read-only ClusterRole for reading a cluster."""
-    from kschedctl.sources.missing_kinds import cluster_role
+    from kschedctl.sources.snapshots.missing_kinds import cluster_role
     from kschedctl.writers import cluster_role as role
 
     from .output import emit
@@ -328,8 +328,9 @@ def write_output(snapshot: Snapshot, target: ConversionTarget, output: str) -> N
         InputError: The file cannot be written.
         UsageError: A directory cannot be written to stdout.
     """
-    from kschedctl.sources import list_writer, snapshot_writer
-    from kschedctl.sources.pod_metrics import as_pod_metrics
+    from kschedctl.sources.recorded.pod_metrics import as_pod_metrics
+    from kschedctl.sources.snapshots import list_writer
+    from kschedctl.sources.snapshots import writer as snapshot_writer
 
     to_stdout = output == "-"
     objects = [] if target is ConversionTarget.SNAPSHOT else [*snapshot.objects, *as_pod_metrics(snapshot.usage)]
@@ -351,9 +352,9 @@ def write_output(snapshot: Snapshot, target: ConversionTarget, output: str) -> N
 def summary_lines(snapshot: Snapshot, output: str) -> list[str]:
     """Return lines that summarize what was read and what is missing."""
     from kschedctl.objects.node import Node
-    from kschedctl.objects.phrases import format_names, plural
     from kschedctl.objects.pod import Pod
-    from kschedctl.sources.missing_kinds import are_nodes_forbidden
+    from kschedctl.objects.text.phrases import format_names, plural
+    from kschedctl.sources.snapshots.missing_kinds import are_nodes_forbidden
 
     count_by_type = Counter(map(type, snapshot.objects))
     other_count = sum(count_by_type.values()) - count_by_type[Node] - count_by_type[Pod]

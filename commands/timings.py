@@ -25,7 +25,7 @@ def collect_timings(options: TimingOptions) -> Iterator[Timings | None]:
 
     timings = Timings()
     yield timings
-    from kschedctl.sources.atomic_write import open_atomic
+    from kschedctl.sources.files.atomic_write import open_atomic
     from kschedctl.writers.timings import metrics_text, timings_lines
 
     sys.stdout.flush()

@@ -31,7 +31,7 @@ from kschedctl.control_plane.scheduler.framework.plugin_spec import PluginSpec, 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.control_plane.scheduler.framework.status import Code, Detail, Status
 from kschedctl.control_plane.scheduler.framework.verdicts import PASS, Verdicts
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 
 __all__ = [

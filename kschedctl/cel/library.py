@@ -20,7 +20,8 @@ from kschedctl.cel.budget import BUDGET
 from kschedctl.cel.loops import ITERATION_FUNCTION
 from kschedctl.cel.operators import EQUAL, ORDERED, SIZE, UNEQUAL
 from kschedctl.errors import UnsupportedError
-from kschedctl.objects import go_regex, name_validation
+from kschedctl.objects import name_validation
+from kschedctl.objects.go import regex as go_regex
 from kschedctl.objects.quantity import Quantity, is_quantity, parse_quantity
 
 Overloads = Sequence[tuple[Any, Sequence[Any], Callable[..., Any]]]

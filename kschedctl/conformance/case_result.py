@@ -17,7 +17,7 @@ from kschedctl.conformance.kueue import replay_kueue
 from kschedctl.conformance.replay import replay
 from kschedctl.conformance.scenario import GoldenCase
 from kschedctl.errors import KschedError, UnsupportedError
-from kschedctl.sources.content import paused_gc
+from kschedctl.sources.files.content import paused_gc
 
 
 class ReplayFailure(StrEnum):

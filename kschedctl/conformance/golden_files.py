@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from kschedctl.conformance.scenario import GoldenCase, parse_cases, read_cases
 from kschedctl.errors import InputError, Place, UsageError
-from kschedctl.sources.content import STDIN
+from kschedctl.sources.files.content import STDIN
 
 BUNDLED_GOLDEN_DIR: Final = Path(__file__).parent / "golden"
 """The golden cases of kube-scheduler that come with the program."""

@@ -20,9 +20,9 @@ from kschedctl.control_plane.autoscaling.karpenter.settings import KarpenterSett
 from kschedctl.control_plane.scheduler.cache.start_times import parse_start_time
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.karpenter import NodeClaim, NodePool
-from kschedctl.objects.karpenter_labels import INITIALIZED, REGISTERED
 from kschedctl.objects.meta import KubeObject, TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.karpenter_labels import INITIALIZED, REGISTERED
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.products.add_on_versions import Version

@@ -25,8 +25,8 @@ from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.content import Input
-from kschedctl.sources.untrusted_json import parse_json
+from kschedctl.sources.files.content import Input
+from kschedctl.sources.parsing.untrusted_json import parse_json
 
 _RECORDED_PATCHES: Final = {"1.34": "1.34.4", "1.35": "1.35.4", "1.36": "1.36.2", "1.37": "1.37.2"}
 """The releases that recorded the cases that name only a minor version."""

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from kschedctl.conformance.model import CategoryCounts, ConformanceReport, PodDifference
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.safe_text import with_safe_text
 from kschedctl.writers.formats import DisplayOptions
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from kschedctl.gitops.failures import RenderError
-from kschedctl.sources.checkout_links import is_inside, real_path
+from kschedctl.sources.files.checkout_links import is_inside, real_path
 
 _UNCOPIED_NAMES: Final = ("node_modules", ".cache")
 

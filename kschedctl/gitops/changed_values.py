@@ -23,10 +23,10 @@ from kschedctl.gitops.documents import Document, Key, get, in_namespace, key_of,
 from kschedctl.gitops.failures import RenderError, reading_repository
 from kschedctl.gitops.helm import ChartRelease, template
 from kschedctl.gitops.repository_files import read_text
-from kschedctl.sources.line_map import FieldPath
-from kschedctl.sources.untyped_data import scalars_in
-from kschedctl.sources.value_origins import ValueOrigin
-from kschedctl.sources.yaml_line_numbers import yaml_line_map
+from kschedctl.sources.manifests.value_origins import ValueOrigin
+from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.untyped_data import scalars_in
+from kschedctl.sources.parsing.yaml_line_numbers import yaml_line_map
 
 
 class _ChangedValue(Struct, frozen=True):

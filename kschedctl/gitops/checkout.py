@@ -20,7 +20,7 @@ from kschedctl.gitops.fields import invalid_fields
 from kschedctl.gitops.programs import Programs
 from kschedctl.gitops.source_ignore import SourceIgnore
 from kschedctl.products.sync_errors import SyncErrorCode
-from kschedctl.sources.value_origins import ValueOrigin
+from kschedctl.sources.manifests.value_origins import ValueOrigin
 
 _PINNED_REVISION: Final = re.compile(r"[0-9a-f]{40}|refs/tags/.*|([\w-]*[-/])?v?\d+\.\d+\.\d.*")
 

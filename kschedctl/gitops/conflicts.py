@@ -12,7 +12,7 @@ from kschedctl.gitops.documents import SOURCE, Key, LocatedObject, Object, get, 
 from kschedctl.gitops.flux.references import HELM_GROUP, KUSTOMIZE_GROUP
 from kschedctl.gitops.revision import RENDERERS
 from kschedctl.objects.kinds import kind_of
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 _OWNER_LABELS: Final = (HELM_GROUP, KUSTOMIZE_GROUP, "app.kubernetes.io/", "helm.sh/")
 

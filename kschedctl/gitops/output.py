@@ -11,9 +11,9 @@ from kschedctl.gitops.revision import RENDERERS
 from kschedctl.gitops.unrendered import reduced_resource
 from kschedctl.products.sync_errors import REASON, RENDERED, SYNC_ERROR
 from kschedctl.sources.credentials import mask_credentials
-from kschedctl.sources.rendered_output import RENDERED_SUFFIX
-from kschedctl.sources.untyped_data import mapping_at
-from kschedctl.sources.value_origins import ValueOrigin
+from kschedctl.sources.manifests.rendered_output import RENDERED_SUFFIX
+from kschedctl.sources.manifests.value_origins import ValueOrigin
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 
 def annotated_documents(checkout: Checkout) -> dict[str, list[Document]]:

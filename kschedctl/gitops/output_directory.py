@@ -12,10 +12,10 @@ from kschedctl.errors import InputError, KschedError, Place, UsageError, problem
 from kschedctl.gitops.boundary import descendants
 from kschedctl.gitops.documents import dump, parse
 from kschedctl.gitops.options import OUTPUT_INDEX, RenderOptions
-from kschedctl.sources.atomic_write import open_atomic, remove_atomic, replace_together
-from kschedctl.sources.checkout_links import real_path
-from kschedctl.sources.paths import is_manifest_name
-from kschedctl.sources.rendered_output import FAILURE_FILE, FAILURE_HEADER, RENDERED_SUFFIX
+from kschedctl.sources.files.atomic_write import open_atomic, remove_atomic, replace_together
+from kschedctl.sources.files.checkout_links import real_path
+from kschedctl.sources.loading.paths import is_manifest_name
+from kschedctl.sources.manifests.rendered_output import FAILURE_FILE, FAILURE_HEADER, RENDERED_SUFFIX
 
 _OTHER_DIRECTORY_HINT: Final = "Pass a directory of its own to --output, such as ../rendered."
 

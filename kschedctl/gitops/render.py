@@ -22,10 +22,10 @@ from kschedctl.gitops.output import annotated_documents, file_texts, reason_of
 from kschedctl.gitops.output_directory import OutputDirectory
 from kschedctl.gitops.programs import Programs
 from kschedctl.gitops.revision import render_revision
-from kschedctl.sources.checkout_links import real_path
 from kschedctl.sources.credentials import mask_credentials
-from kschedctl.sources.document import raise_all
-from kschedctl.sources.yaml import read_yaml
+from kschedctl.sources.files.checkout_links import real_path
+from kschedctl.sources.parsing.document import raise_all
+from kschedctl.sources.parsing.yaml import read_yaml
 
 _MAX_EXCERPT: Final = 250
 

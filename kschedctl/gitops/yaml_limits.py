@@ -6,10 +6,10 @@ from collections import Counter
 
 import yaml
 
-from kschedctl.sources.content import SMALL_UNPACKED_BYTES
-from kschedctl.sources.untyped_data import MAX_DEPTH, TOO_DEEP_MESSAGE
-from kschedctl.sources.yaml import events
-from kschedctl.sources.yaml_builder import MAX_ALIASED_NODES
+from kschedctl.sources.files.content import SMALL_UNPACKED_BYTES
+from kschedctl.sources.parsing.untyped_data import MAX_DEPTH, TOO_DEEP_MESSAGE
+from kschedctl.sources.parsing.yaml import events
+from kschedctl.sources.parsing.yaml_builder import MAX_ALIASED_NODES
 
 
 class YamlLimitError(yaml.YAMLError):

@@ -17,12 +17,12 @@ from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP
 from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, LEASES, Kind
 from kschedctl.objects.leases import CONTROL_PLANE_LEASES
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources import missing_kinds
-from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
-from kschedctl.sources.evidence import Evidence
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.snapshot import MissingKind
-from kschedctl.sources.typed_decoding import SchemaMismatchError
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError
+from kschedctl.sources.recorded.evidence import Evidence
+from kschedctl.sources.snapshots import missing_kinds
+from kschedctl.sources.snapshots.snapshot import MissingKind
+from kschedctl.sources.stored_forms.reduction import reduce_object
+from kschedctl.sources.validation.auxiliary_objects import decode_auxiliary, malformed_note
 
 
 def get_config_maps(reader: RetryingReader, objects: Iterable[TopLevel]) -> tuple[Listing, MissingKind | None]:

@@ -13,7 +13,7 @@ import yaml
 from msgspec import Struct, field
 
 from kschedctl.errors import ClusterError, Place
-from kschedctl.sources.overwrite_guard import check_input
+from kschedctl.sources.files.overwrite_guard import check_input
 
 
 class _Extension(Struct):

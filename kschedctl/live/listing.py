@@ -13,20 +13,20 @@ from kschedctl.live.connection import Response
 from kschedctl.live.decoders import DECODE_ERRORS, OBJECT_DECODERS, PAGE_DECODER
 from kschedctl.live.errors import Unavailable, decode_status, unexpected_response_error
 from kschedctl.live.retry import RetryingReader
+from kschedctl.objects.digests.field_digests import with_field_digests
+from kschedctl.objects.digests.template_digest import with_digest
 from kschedctl.objects.events import ROUTINE_REASONS
-from kschedctl.objects.field_digests import with_field_digests
 from kschedctl.objects.kinds import EVENTS, Kind
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.template_digest import with_digest
-from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
-from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
-from kschedctl.sources.evidence import Evidence, with_managed_fields
-from kschedctl.sources.kept_annotations import AnnotationFilter
-from kschedctl.sources.line_map import FieldPath, path_text
-from kschedctl.sources.quantities import QuantityCheck, quantity_message
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.snapshot import Note
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode_slowly
+from kschedctl.sources.applied.kept_annotations import AnnotationFilter
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode_slowly
+from kschedctl.sources.recorded.cluster_autoscaler import with_autoscaler_command
+from kschedctl.sources.recorded.evidence import Evidence, with_managed_fields
+from kschedctl.sources.snapshots.snapshot import Note
+from kschedctl.sources.stored_forms.reduction import reduce_object
+from kschedctl.sources.validation.auxiliary_objects import decode_auxiliary, malformed_note
+from kschedctl.sources.validation.quantities import QuantityCheck, quantity_message
 
 _MAX_RESTARTS = 1
 """After this many restarts, accept an inconsistent list: another attempt would be just as slow."""

@@ -27,8 +27,8 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, HelmOwner, ObjectNames, object_names
 from kschedctl.products.deploy_tools import CHART_LABEL
-from kschedctl.sources import missing_kinds
-from kschedctl.sources.snapshot import MissingKind
+from kschedctl.sources.snapshots import missing_kinds
+from kschedctl.sources.snapshots.snapshot import MissingKind
 
 MAX_NAMESPACES = 250
 MAX_NAMES = 5_000

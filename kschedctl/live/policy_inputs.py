@@ -17,7 +17,7 @@ from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import LabelSelector, TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.full_objects import KEPT_KINDS, FullObjects, Key, parameter_types, source_key
+from kschedctl.sources.recorded.full_objects import KEPT_KINDS, FullObjects, Key, parameter_types, source_key
 
 _MAX_PARAMETERS = 500
 _REQUIREMENTS = {"In": "{} in ({})", "NotIn": "{} notin ({})", "Exists": "{}", "DoesNotExist": "!{}"}

@@ -9,8 +9,8 @@ from kschedctl.live.connection import Connection
 from kschedctl.live.snapshot import TakeOptions, take_snapshot
 from kschedctl.observer import SILENT, Observer
 from kschedctl.sources.load import LoadedObjects
-from kschedctl.sources.position import DocumentPosition
-from kschedctl.sources.provenance import DocumentOrigin, Provenance
+from kschedctl.sources.parsing.position import DocumentPosition
+from kschedctl.sources.parsing.provenance import DocumentOrigin, Provenance
 
 
 def read_cluster(

@@ -13,7 +13,7 @@ from kschedctl.live.parallel import run_all
 from kschedctl.live.retry import RetryingReader
 from kschedctl.live.usage import METRICS_WAIT_SECONDS
 from kschedctl.objects.usage import METRICS_VERSIONS
-from kschedctl.sources.snapshot import ServedKinds
+from kschedctl.sources.snapshots.snapshot import ServedKinds
 
 
 def served_groups(groups: Discovery) -> set[str]:

@@ -46,16 +46,16 @@ from kschedctl.objects.kinds import (
 )
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_selection import did_you_mean
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.nodes.node_selection import did_you_mean
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.observer import SILENT, Observer
-from kschedctl.sources import missing_kinds
-from kschedctl.sources.completeness import partial_note
-from kschedctl.sources.content import paused_gc
-from kschedctl.sources.evidence import custom_owner_types, without_irrelevant_events
-from kschedctl.sources.pod_metrics import SampleCollector
-from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, MissingKind, Note, RecordedOrigin, Snapshot
+from kschedctl.sources.files.content import paused_gc
+from kschedctl.sources.recorded.evidence import custom_owner_types, without_irrelevant_events
+from kschedctl.sources.recorded.pod_metrics import SampleCollector
+from kschedctl.sources.snapshots import missing_kinds
+from kschedctl.sources.snapshots.completeness import partial_note
+from kschedctl.sources.snapshots.snapshot import NAMESPACE_ONLY, Header, MissingKind, Note, RecordedOrigin, Snapshot
 
 _REQUIRED_KINDS = (Node, Pod)
 _EVIDENCE_KINDS = (EVENTS, *(kind for kind in KINDS if kind.group == "admissionregistration.k8s.io"))

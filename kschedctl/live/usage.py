@@ -14,8 +14,8 @@ from kschedctl.live.errors import IncompleteResponse, error_message
 from kschedctl.live.parallel import READER_THREAD_NAME
 from kschedctl.objects.usage import METRICS_GROUP, METRICS_VERSIONS
 from kschedctl.observer import Observer
-from kschedctl.sources.pod_metrics import SampleCollector
-from kschedctl.sources.typed_decoding import SchemaMismatchError
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError
+from kschedctl.sources.recorded.pod_metrics import SampleCollector
 
 METRICS_WAIT_SECONDS: Final = 1.8
 """How long a read waits for the metrics API, if it has nothing else to wait for."""

@@ -78,7 +78,7 @@ def resolve_priorities(rules: Sequence[GroupPriority], groups: Sequence[str]) ->
     if not any(rule.patterns for rule in rules):
         return tuple(rules)
     try:
-        from kschedctl.objects.go_regex import RegexError, find, pattern_error  # slow to import
+        from kschedctl.objects.go.regex import RegexError, find, pattern_error  # slow to import
     except ImportError as error:
         message = "the priority expander's patterns require the CEL library, which is not installed"
         raise UnsupportedError(message, hint="pip install cel-expr-python") from error

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.go.semantics import quote
 
 REQUIRED_VALUE = "Required value"
 NOT_FOUND = "Not found"

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import force_setattr
 
-from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN, clamp_int64, truncating_div, wrap_int64
+from kschedctl.objects.go.semantics import INT64_MAX, INT64_MIN, clamp_int64, truncating_div, wrap_int64
 
 FORMAT_ERROR: Final = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 SUFFIX_ERROR: Final = "unable to parse quantity's suffix"

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.constraints import Affinity, PreferredSchedulingTerm
 from kschedctl.objects.field_errors import invalid_value, unsupported_value
-from kschedctl.objects.go_semantics import parse_int, quote
+from kschedctl.objects.go.semantics import parse_int, quote
 from kschedctl.objects.meta import LabelSelector, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.name_validation import label_key_problems, label_value_problems
 from kschedctl.objects.node import Node

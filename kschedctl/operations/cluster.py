@@ -54,13 +54,13 @@ from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.simulation.handwritten import Omissions, complete_cluster
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session, admission_inputs_for
-from kschedctl.sources.completeness import OBJECT_MALFORMED
-from kschedctl.sources.handwritten_cluster import is_handwritten_cluster
-from kschedctl.sources.input_time import input_time
 from kschedctl.sources.load import LoadedObjects, load
-from kschedctl.sources.missing_kinds import are_nodes_forbidden, forbidden_nodes_error
-from kschedctl.sources.provenance import ManifestDocument, SkippedObject
-from kschedctl.sources.snapshot import Header, Note
+from kschedctl.sources.parsing.provenance import ManifestDocument, SkippedObject
+from kschedctl.sources.snapshots.completeness import OBJECT_MALFORMED
+from kschedctl.sources.snapshots.handwritten_cluster import is_handwritten_cluster
+from kschedctl.sources.snapshots.input_time import input_time
+from kschedctl.sources.snapshots.missing_kinds import are_nodes_forbidden, forbidden_nodes_error
+from kschedctl.sources.snapshots.snapshot import Header, Note
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -73,9 +73,9 @@ if TYPE_CHECKING:
     from kschedctl.live.connection import Connection
     from kschedctl.live.dry_run import DryRunClient
     from kschedctl.operations.live_pod_dry_runs import LivePodDryRuns
-    from kschedctl.simulation.records import Records
-    from kschedctl.sources.custom_workloads import PodTemplates
-    from kschedctl.sources.full_objects import FullObjects
+    from kschedctl.simulation.recorded.records import Records
+    from kschedctl.sources.operators.custom_workloads import PodTemplates
+    from kschedctl.sources.recorded.full_objects import FullObjects
     from kschedctl.whatif.changes.changes import Change, Delete, Prioritize
     from kschedctl.whatif.transaction.transaction import Transaction
 else:
@@ -601,7 +601,7 @@ class Cluster(Struct, frozen=True, dict=True):
     @cached_property
     def records(self) -> Records:
         """The current Events and conditions."""
-        from kschedctl.simulation.records import Records
+        from kschedctl.simulation.recorded.records import Records
 
         return Records(self.objects, self.headers, is_at_rest=self.is_at_rest)
 

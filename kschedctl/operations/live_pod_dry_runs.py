@@ -19,9 +19,9 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import DryRunPod
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.full_objects import Key
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.recorded.full_objects import Key
+from kschedctl.sources.stored_forms.reduction import reduce_object
 
 _SENT_METADATA: Final = ("annotations", "finalizers", "labels", "name", "ownerReferences")
 _SET_ON_ADMISSION: Final = ("ephemeralContainers", "overhead", "preemptionPolicy", "priority")

@@ -28,11 +28,11 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
-from kschedctl.simulation.node_edits import with_cordon
-from kschedctl.simulation.replacement import replacement_pod
+from kschedctl.simulation.nodes.node_edits import with_cordon
+from kschedctl.simulation.pods.replacement import replacement_pod
 from kschedctl.sources.load import LoadedObjects
-from kschedctl.sources.provenance import Provenance
-from kschedctl.sources.snapshot import Snapshot
+from kschedctl.sources.parsing.provenance import Provenance
+from kschedctl.sources.snapshots.snapshot import Snapshot
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.risks.disruption import restart_request
 

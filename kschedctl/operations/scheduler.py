@@ -32,8 +32,8 @@ from kschedctl.errors import ConfigurationError, UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.products.platforms import Platform
-from kschedctl.sources.document import Document, load_document
 from kschedctl.sources.load import LoadedObjects
+from kschedctl.sources.parsing.document import Document, load_document
 
 _KUBELET_RELEASE: Final = re.compile(r"v?1\.(\d{1,4})\.(\d{1,4})", re.ASCII)
 _NO_GATES: Final[Mapping[str, bool]] = {}

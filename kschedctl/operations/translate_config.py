@@ -12,8 +12,8 @@ from kschedctl.control_plane.scheduler.framework.registry import Registry
 from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, feature_gates, parse_version
 from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.errors import ConfigurationError
-from kschedctl.sources.content import STDIN
-from kschedctl.sources.document import load_document
+from kschedctl.sources.files.content import STDIN
+from kschedctl.sources.parsing.document import load_document
 
 
 def translation_of(

@@ -12,7 +12,7 @@ from msgspec.structs import force_setattr, replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.base import key_of_named, named
-from kschedctl.objects.report_object import NamedObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, doc
 from kschedctl.reports.answer_summary import SummaryField
 from kschedctl.reports.cause_settings import with_evidence
 from kschedctl.reports.model import API_VERSION, Blocked, BlockedList, Findings, Report, Verdict

@@ -8,8 +8,8 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, Setting, doc
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,

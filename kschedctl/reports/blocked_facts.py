@@ -7,7 +7,7 @@ from typing import Annotated, Final, Literal
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 
 _MAX_BRIEF_NAMES: Final = 20
 

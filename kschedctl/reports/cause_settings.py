@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.diagnosis.causes.steps.suspect import REQUIRED, WITNESSES
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import split_pointer
-from kschedctl.objects.phrases import as_sentence
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.patches.json_patch import split_pointer
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.layout.document import CHANGED_LABEL, SETTING_LABEL
 from kschedctl.reports.model import Blocked, Caveat

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, fix_key
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Trait, has_trait
-from kschedctl.objects.loss import ChangeLoss
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
+from kschedctl.objects.reporting.loss import ChangeLoss
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, Setting, doc
 
 
 class FixChange(ReportObject, frozen=True, kw_only=True):

@@ -14,8 +14,8 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from kschedctl.objects.field_errors import go_json
-from kschedctl.objects.go_semantics import quote, unquote
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.go.semantics import quote, unquote
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.objects.workload_output import without_hook_output
 from kschedctl.reports.blocked_facts import QuotedRecord
 from kschedctl.safe_text import map_strings

@@ -12,15 +12,15 @@ from kschedctl.control_plane.scheduler.framework.status import Code as StatusCod
 from kschedctl.diagnosis.findings.finding import ChangeableAnswer, Prominence
 from kschedctl.diagnosis.findings.registry import prominence_of
 from kschedctl.errors import Place
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import NamedObject as NamedObject
-from kschedctl.objects.report_object import ReportObject as ReportObject
-from kschedctl.objects.report_object import Setting as Setting
-from kschedctl.objects.report_object import doc as doc
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import NamedObject as NamedObject
+from kschedctl.objects.reporting.report_object import ReportObject as ReportObject
+from kschedctl.objects.reporting.report_object import Setting as Setting
+from kschedctl.objects.reporting.report_object import doc as doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_facts import WorkloadFacts
 from kschedctl.simulation.stages import BlockCode
-from kschedctl.sources.completeness import PARTIAL_INPUT
+from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
 
 API_VERSION: Final = "kschedctl.dev/v1alpha1"
 _MEMBER_BY_CODE: Final[dict[str, str]] = {code: code for code in (*CauseCode, *BlockCode)}

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Annotated, Final
 from kschedctl.control_plane.admission.quota import recorded_shortages
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.simulation.tracked_pod import quota_blocked_pods
+from kschedctl.objects.reporting.report_object import ReportObject, doc
+from kschedctl.simulation.pods.tracked_pod import quota_blocked_pods
 
 if TYPE_CHECKING:
+    from kschedctl.simulation.pods.tracked_pod import TrackedPod
     from kschedctl.simulation.quota import ExceededLimit, QuotaLedger
-    from kschedctl.simulation.tracked_pod import TrackedPod
 
 _EXCEEDED_QUOTA: Final = re.compile(r"exceeded quota: (\S+),")
 

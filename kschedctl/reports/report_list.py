@@ -10,7 +10,7 @@ from typing import Annotated, Any
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import SummaryField
 from kschedctl.reports.command_target import addressed, live_cluster
 from kschedctl.reports.fixes import FixReport

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kschedctl.objects.report_object import ReportObject
+from kschedctl.objects.reporting.report_object import ReportObject
 from kschedctl.reports.model import API_VERSION
 from kschedctl.reports.report_list import ListSummary
 

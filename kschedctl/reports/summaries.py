@@ -16,7 +16,7 @@ from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
 from kschedctl.diagnosis.findings.finding import Finding, Prominence, Weight
 from kschedctl.errors import Place
 from kschedctl.objects.apps import Job, ReplicaSet
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
@@ -27,7 +27,7 @@ from kschedctl.reports.model import (
     WeightName,
     WorkloadSummary,
 )
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 
 def scheduler_summary(

@@ -24,14 +24,14 @@ from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, PersistentVolumeStatus
 from kschedctl.objects.well_known import ARCH, HOSTNAME, NOT_READY_TAINT, OS, UNREACHABLE_TAINT
 from kschedctl.products.add_on_versions import ADD_ONS
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store, pod_key
-from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.sources.snapshot import Header
+from kschedctl.sources.snapshots.snapshot import Header
 
 MAX_SUPPLIED_PODS: Final = 2_000
 """Every command pays for scheduling them. Beyond this, their absence is reported instead."""
@@ -153,8 +153,8 @@ class _HandwrittenCluster:
         unbound = [claim for claim in claims if claim.status.phase in ("", "Bound") and not is_fully_bound(claim)]
         if not unbound and all(volume.status.phase for volume in volumes):
             return
-        from kschedctl.simulation.api_state import ApiState
-        from kschedctl.simulation.pvc_binding import bind_claim
+        from kschedctl.simulation.state.api_state import ApiState
+        from kschedctl.simulation.volumes.pvc_binding import bind_claim
 
         named_volumes = {obj.spec.volume_name for obj in self.objects if type(obj) is PersistentVolumeClaim}
         free_volumes = [
@@ -196,8 +196,8 @@ class _HandwrittenCluster:
 
     def start_workloads(self, keys: Sequence[WorkloadKey], session: Session) -> None:
         """Create and schedule the missing pods, given a session of `objects`. No pod of the input is preempted."""
-        from kschedctl.simulation.api_state import ApiState
         from kschedctl.simulation.simulator import Simulator
+        from kschedctl.simulation.state.api_state import ApiState
 
         if session.has_autoscaler:  # a DaemonSet may then only describe the overhead of new nodes
             keys = [key for key in keys if key.kind != "DaemonSet"]
@@ -223,8 +223,12 @@ class _HandwrittenCluster:
         pdbs = [obj for obj in self._handwritten if type(obj) is PodDisruptionBudget and not obj.status.is_reported]
         if not pdbs:
             return
-        from kschedctl.simulation.api_state import ApiState
-        from kschedctl.simulation.disruption_budgets import DisruptionBudgets, has_scale_subresource, split_by_scale
+        from kschedctl.simulation.eviction.disruption_budgets import (
+            DisruptionBudgets,
+            has_scale_subresource,
+            split_by_scale,
+        )
+        from kschedctl.simulation.state.api_state import ApiState
 
         api_state = ApiState(self.objects)
         computed_pdbs = []

@@ -17,11 +17,11 @@ from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.pod_creation import PodCreation, is_only_stored, uses_quota
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.simulation.workloads.pod_creation import PodCreation, is_only_stored, uses_quota
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.queue.event_loop import SchedulerRun

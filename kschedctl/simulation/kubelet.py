@@ -20,8 +20,8 @@ from kschedctl.control_plane.scheduler.plugins.node_ports import NodePorts
 from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import is_extended_resource
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.pods.pod_requests import is_extended_resource
+from kschedctl.objects.pods.tolerations import is_tolerated
 
 _FILTERS: Final[tuple[type[AnyPlugin], ...]] = (NodeResourcesFit, NodeAffinity, NodePorts)
 """The scheduler filters that the kubelet also runs, in the kubelet's order and with default arguments."""

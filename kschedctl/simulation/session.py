@@ -40,7 +40,7 @@ from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import ResizeRules
+from kschedctl.objects.pods.pod_requests import ResizeRules
 from kschedctl.objects.usage import NO_SAMPLES, UsageSamples
 from kschedctl.objects.well_known import REGION, ZONE
 from kschedctl.products.platforms import FARGATE_SCHEDULER

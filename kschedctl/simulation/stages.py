@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from kschedctl.control_plane.admission.quota import QuotaShortage
 from kschedctl.control_plane.admission.rejection import AdmissionRejection, RequiredValues, RuleViolation
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.objects.mismatch import Mismatch
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.mismatch import Mismatch
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.reporting.wording import Wording
 
 REFUSED_REQUEST: Final = "Ask the owner of that admission rule for an exception"
 """The next step if the request has no object that the user could change."""

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.attachments import waiting_for_volumes
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.release import ReleaseController
 from kschedctl.simulation.controllers.workloads import WorkloadController
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.stages import BlockCode, Stage
-from kschedctl.simulation.stopwatch import Stopwatch
-from kschedctl.simulation.timing import QUICK_SECONDS, Lack
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.state.stopwatch import Stopwatch
+from kschedctl.simulation.state.timing import QUICK_SECONDS, Lack
+from kschedctl.simulation.volumes.attachments import waiting_for_volumes
 
 
 class TimedRun:

@@ -17,21 +17,21 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.usage import NO_SAMPLES, UsageSamples
 from kschedctl.observer import SILENT, Observer
-from kschedctl.sources.completeness import CLUSTER_FIELD_UNKNOWN, proven_priority_classes
-from kschedctl.sources.content import paused_gc
-from kschedctl.sources.document import raise_all
-from kschedctl.sources.line_map import FieldPath
-from kschedctl.sources.loader import Loader
-from kschedctl.sources.missing_kinds import NOT_COLLECTED
-from kschedctl.sources.object_collector import ObjectCollector
-from kschedctl.sources.provenance import ManifestDocument, Provenance, SkippedObject, select_documents
-from kschedctl.sources.snapshot import Header as SnapshotHeader
-from kschedctl.sources.stored_kinds import unstored_kinds
+from kschedctl.sources.files.content import paused_gc
+from kschedctl.sources.loading.loader import Loader
+from kschedctl.sources.loading.object_collector import ObjectCollector
+from kschedctl.sources.parsing.document import raise_all
+from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.provenance import ManifestDocument, Provenance, SkippedObject, select_documents
+from kschedctl.sources.snapshots.completeness import CLUSTER_FIELD_UNKNOWN, proven_priority_classes
+from kschedctl.sources.snapshots.missing_kinds import NOT_COLLECTED
+from kschedctl.sources.snapshots.snapshot import Header as SnapshotHeader
+from kschedctl.sources.snapshots.stored_kinds import unstored_kinds
 
 if TYPE_CHECKING:
-    from kschedctl.sources.custom_workloads import PodTemplates
-    from kschedctl.sources.full_objects import FullObjects
-    from kschedctl.sources.unknown_fields import UnknownField
+    from kschedctl.sources.operators.custom_workloads import PodTemplates
+    from kschedctl.sources.recorded.full_objects import FullObjects
+    from kschedctl.sources.validation.unknown_fields import UnknownField
 
 
 class LoadedObjects(Struct, frozen=True, dict=True):

@@ -11,9 +11,9 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import pod_spec_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.products.deploy_tools import CHART_LABEL
-from kschedctl.sources.content import CHART_PREFIX
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.files.content import CHART_PREFIX
 from kschedctl.sources.load import LoadedObjects
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 
 class DefaultNamespace(str):

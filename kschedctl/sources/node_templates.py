@@ -8,8 +8,8 @@ from kschedctl.errors import InputError, KschedError
 from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.storage import CsiNode
 from kschedctl.observer import Observer
-from kschedctl.sources.document import raise_all
 from kschedctl.sources.load import load
+from kschedctl.sources.parsing.document import raise_all
 
 
 def load_node_templates(path: str) -> list[Node]:

@@ -12,16 +12,16 @@ from msgspec.structs import replace
 from kschedctl._version import __version__
 from kschedctl.errors import printable_path
 from kschedctl.objects.kinds import kind_of
-from kschedctl.sources.atomic_write import open_atomic
-from kschedctl.sources.completeness import skipped_directories_note
-from kschedctl.sources.evidence import without_irrelevant_events
-from kschedctl.sources.input_time import input_time
-from kschedctl.sources.kept_annotations import AnnotationFilter, common_patterns
+from kschedctl.sources.applied.kept_annotations import AnnotationFilter, common_patterns
+from kschedctl.sources.files.atomic_write import open_atomic
 from kschedctl.sources.load import LoadedObjects
-from kschedctl.sources.missing_kinds import unsupported_version
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.snapshot import Header, RecordedOrigin, Snapshot
-from kschedctl.sources.stored_kinds import with_unstored_kinds, writer_release
+from kschedctl.sources.recorded.evidence import without_irrelevant_events
+from kschedctl.sources.snapshots.completeness import skipped_directories_note
+from kschedctl.sources.snapshots.input_time import input_time
+from kschedctl.sources.snapshots.missing_kinds import unsupported_version
+from kschedctl.sources.snapshots.snapshot import Header, RecordedOrigin, Snapshot
+from kschedctl.sources.snapshots.stored_kinds import with_unstored_kinds, writer_release
+from kschedctl.sources.stored_forms.reduction import reduce_object
 
 
 def to_snapshot(

@@ -8,10 +8,10 @@ from typing import Final, NamedTuple
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.apps import ReplicaSet
-from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.go.semantics import parse_int
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.rollout_controllers import ROLLOUT_CONTROLLERS, RolloutController
-from kschedctl.simulation.records import Record, Records
+from kschedctl.simulation.recorded.records import Record, Records
 
 ROLLOUT_ABORTED: Final = "rollout-aborted"
 

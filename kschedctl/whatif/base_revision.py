@@ -14,15 +14,15 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.replica_sets import is_same_template, with_changed_template
 from kschedctl.control_plane.workloads.workload import pod_template, user_facing_key
 from kschedctl.objects.apps import ReplicaSet
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.well_known import VERSION_LABELS
-from kschedctl.sources.embedded_template import running_pods
-from kschedctl.sources.provenance import ManifestDocument
-from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.operators.embedded_template import running_pods
+from kschedctl.sources.parsing.provenance import ManifestDocument
+from kschedctl.sources.parsing.untyped_data import mapping_at
+from kschedctl.sources.validation.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.whatif.resource_edits import changes_only_settings, restarted_workloads
 
 

@@ -24,20 +24,20 @@ from kschedctl.control_plane.workloads.stateful_set import desired_ordinals
 from kschedctl.control_plane.workloads.uneven_labels import required_labels, selected_label_keys, uneven_labels
 from kschedctl.control_plane.workloads.workload import WorkloadKey, workload_key
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import NodeTerm, Requirement, lenient_node_terms, required_node_affinity
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.own_nodes import node_demands, volume_affinities
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.api_state import ApiState
     from kschedctl.simulation.simulator import Simulator
+    from kschedctl.simulation.state.api_state import ApiState
 
 
 def pending_beyond_help(settled: Simulator, new_nodes: Sequence[Callable[[ApiState], None]]) -> frozenset[str]:

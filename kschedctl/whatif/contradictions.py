@@ -28,15 +28,14 @@ from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import CRASH_REASONS, Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.text.phrases import duration_phrase
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, may_concern_new_nodes
-from kschedctl.simulation.control_plane import is_untried, scheduler_stall
-from kschedctl.simulation.launch_failures import group_failure, node_pool_failures
-from kschedctl.simulation.provisioner_refusals import refused_claim_field, simulated_volume_name
-from kschedctl.simulation.records import (
+from kschedctl.simulation.recorded.control_plane_health import is_untried, scheduler_stall
+from kschedctl.simulation.recorded.launch_failures import group_failure, node_pool_failures
+from kschedctl.simulation.recorded.records import (
     RETRY_GRACE,
     SILENT_GRACE,
     Record,
@@ -47,6 +46,7 @@ from kschedctl.simulation.records import (
 )
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, Stage
+from kschedctl.simulation.volumes.provisioner_refusals import refused_claim_field, simulated_volume_name
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
 from kschedctl.whatif.shortfalls import highest_owners, missing_count, model_refusal
@@ -373,7 +373,7 @@ class Contradictions:
     @cached_property
     def _declined_scale_ups(self) -> dict[str, Record]:
         """For each pool that the simulation would grow for a pending pod, the autoscaler's refusal."""
-        from kschedctl.simulation.outdated_refusals import is_outdated_refusal
+        from kschedctl.simulation.recorded.outdated_refusals import is_outdated_refusal
 
         records_by_pool: dict[str, Record] = {}
         simulated_classes = set[int]()
@@ -393,7 +393,7 @@ class Contradictions:
     @cached_property
     def _futile_launches(self) -> dict[str, Contradiction]:
         """For each pool, a scale-up whose node cannot take its pod."""
-        from kschedctl.simulation.futile_launches import futile_launch
+        from kschedctl.simulation.recorded.futile_launches import futile_launch
 
         launches = (futile_launch(self.records, pod) for pod in self._pending_pods if not pod.spec.node_name)
         return {

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 
 MAX_REPEATED_CYCLES: Final = 20_000
 """What other orders of events may cost. Work is counted and not timed, so that every machine gives the same result."""

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.reporting.wording import quotation
+from kschedctl.objects.text.phrases import as_sentence, format_names, plural
 from kschedctl.objects.well_known import ZONE
-from kschedctl.objects.wording import quotation
-from kschedctl.simulation.records import Records
+from kschedctl.simulation.recorded.records import Records
 
 
 def shared_outage(records: Records, node_name: str) -> str:

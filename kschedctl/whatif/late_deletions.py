@@ -17,10 +17,10 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.daemon_set import matches_node
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.pods.pod_requests import pod_requests, to_resource_units
 from kschedctl.simulation.order import LateDeletion
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
 
 

@@ -21,15 +21,15 @@ from kschedctl.control_plane.workloads.same_settings import has_same_settings
 from kschedctl.control_plane.workloads.workload import pod_template, with_template
 from kschedctl.objects.apps import CronJob, Deployment, Job, StatefulSet
 from kschedctl.objects.core import Namespace, PriorityClass, RuntimeClass, Service
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS, normalized
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from kschedctl.objects.template_digest import ROLLOUT_KINDS, normalized
 from kschedctl.simulation.store import Store
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 T = TypeVar("T")
 

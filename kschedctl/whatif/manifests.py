@@ -19,14 +19,14 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.products.deploy_tools import KUSTOMIZATION
-from kschedctl.sources.document import raise_all
-from kschedctl.sources.embedded_template import TEMPLATE_FROM, embedded_template_path
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.namespacing import namespace_conflicts, with_default_namespace
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.operators.embedded_template import TEMPLATE_FROM, embedded_template_path
+from kschedctl.sources.parsing.document import raise_all
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 if TYPE_CHECKING:
-    from kschedctl.sources.custom_workloads import PodTemplates
+    from kschedctl.sources.operators.custom_workloads import PodTemplates
 
 
 def load_manifests(

@@ -13,7 +13,7 @@ from kschedctl.control_plane.workloads.stateful_set import replicas_among
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.records import (
+from kschedctl.simulation.recorded.records import (
     Record,
     Records,
 )

@@ -8,11 +8,11 @@ from typing import NamedTuple
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.replacement import rebuild_from_template, replacement_for
+from kschedctl.objects.pods.pod_requests import pod_requests, to_saturated_units
+from kschedctl.simulation.pods.replacement import rebuild_from_template, replacement_for
+from kschedctl.simulation.pods.tracked_pod import Deletion, FreedBy, PodOrigin
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.tracked_pod import Deletion, FreedBy, PodOrigin
 
 
 class Growth(NamedTuple):

@@ -10,10 +10,10 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, workload
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 

@@ -19,17 +19,17 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kueue import QUEUE_LABEL
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.references import stored_form
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.products.deploy_tools import BUNDLE_DEPTH, BUNDLE_OPTIONS
-from kschedctl.sources.custom_resources import derived_objects
-from kschedctl.sources.custom_workloads import PodTemplates, TemplateSource, built_in_rules
-from kschedctl.sources.embedded_template import BadValueError, EmbeddedTemplate, has_synthesized_template
+from kschedctl.sources.loading.custom_resources import derived_objects
 from kschedctl.sources.namespacing import with_default_namespace
+from kschedctl.sources.operators.custom_workloads import PodTemplates, TemplateSource, built_in_rules
+from kschedctl.sources.operators.embedded_template import BadValueError, EmbeddedTemplate, has_synthesized_template
 from kschedctl.sources.operators.rows import KindRows
-from kschedctl.sources.provenance import ManifestDocument
-from kschedctl.sources.typed_decoding import SchemaMismatchError
-from kschedctl.sources.untyped_data import mapping_at, scalars_in
+from kschedctl.sources.parsing.provenance import ManifestDocument
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError
+from kschedctl.sources.parsing.untyped_data import mapping_at, scalars_in
 from kschedctl.whatif.operator_edits.apply import edited_templates
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 

@@ -15,8 +15,8 @@ from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.errors import Place
 from kschedctl.objects.meta import TopLevel
 from kschedctl.products.deploy_tools import BUNDLE_DEPTH, BUNDLE_OPTIONS, KUSTOMIZATION, Option
-from kschedctl.sources.content import KUSTOMIZE_PREFIX
-from kschedctl.sources.provenance import SkippedObject
+from kschedctl.sources.files.content import KUSTOMIZE_PREFIX
+from kschedctl.sources.parsing.provenance import SkippedObject
 
 
 class _Bundles:

@@ -15,14 +15,14 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.errors import EndlessError, UsageError
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.parallel.forks import forked_map
 from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.simulation.order import EventOrder, LateDeletion
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.late_deletions import late_deletions
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate

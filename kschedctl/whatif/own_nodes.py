@@ -25,9 +25,11 @@ from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_
 from kschedctl.control_plane.workloads.daemon_set import pinned_node
 from kschedctl.control_plane.workloads.replacement_pods import ObjectLookup, controller_template_spec
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES, is_control_plane, is_status_taint, is_system_taint
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import is_extended_resource, pod_requests
+from kschedctl.objects.pods.pod_requests import is_extended_resource, pod_requests
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import (
     NodeTerm,
@@ -37,8 +39,6 @@ from kschedctl.objects.selectors import (
     required_node_affinity,
 )
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, is_control_plane, is_status_taint, is_system_taint
-from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import ARCH, OS
 
 SELECTING_CAUSES: Final = (CauseCode.VOLUME_TOPOLOGY, CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)

@@ -15,8 +15,11 @@ from kschedctl.control_plane.autoscaling.karpenter.requirements import value_set
 from kschedctl.control_plane.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason
 from kschedctl.control_plane.workloads.replacement_pods import ObjectLookup
 from kschedctl.objects.karpenter import NodeClaimRequirement, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL, is_well_known
-from kschedctl.objects.mismatch import (
+from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL, is_well_known
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.reporting.mismatch import (
     Distance,
     Labels,
     Mismatch,
@@ -25,12 +28,9 @@ from kschedctl.objects.mismatch import (
     field_of,
     name_distance,
 )
-from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.selectors import Requirement
-from kschedctl.objects.similar_names import is_similar
+from kschedctl.objects.text.similar_names import is_similar
 from kschedctl.whatif.own_nodes import NodeDemands
 
 _TEMPLATE: Final = ("spec", "template", "spec")

@@ -11,10 +11,10 @@ from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.meta import TopLevel
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.pods.tracked_pod import FreedBy
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.tracked_pod import FreedBy
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 MAX_SHORT_SECONDS: Final = 600
 

@@ -10,7 +10,7 @@ from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.own_nodes import node_demands
 
 

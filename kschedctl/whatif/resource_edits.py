@@ -10,12 +10,12 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.replica_sets import CHANGED_DIGEST
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.kinds import may_create_pods
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.podless_kinds import creates_no_pods
-from kschedctl.sources.untyped_data import value_at
+from kschedctl.sources.parsing.untyped_data import value_at
 
 _SETTING: Final = re.compile(
     r"/(conf|config|configuration|image|command|tls|listeners|logging|description|schedule|host|script/source)/"

@@ -20,9 +20,9 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.controllers.rollout import RolloutResult
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.pod_distribution import (
     PodDistribution,

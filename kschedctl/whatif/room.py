@@ -17,9 +17,9 @@ from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, Cause
 from kschedctl.control_plane.scheduler.plugins.reason_causes import reason_cause
-from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
+from kschedctl.objects.pods.pod_requests import pod_requests, to_saturated_units
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod
 
 Rejections: TypeAlias = Sequence[tuple[Cause, Collection[Hashable]]]
 """Each cause with all the nodes that it rules out."""

@@ -9,10 +9,10 @@ from typing import Final
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording, describe_command, quotation
-from kschedctl.simulation.recorded_evictions import PastEviction
-from kschedctl.simulation.records import Record, Records
-from kschedctl.sources.evidence import bounded
+from kschedctl.objects.reporting.wording import Wording, describe_command, quotation
+from kschedctl.simulation.recorded.evictions import PastEviction
+from kschedctl.simulation.recorded.records import Record, Records
+from kschedctl.sources.recorded.evidence import bounded
 from kschedctl.whatif.down_nodes import ready_quotation, shared_outage
 
 _JOB_FAILURES: Final = {

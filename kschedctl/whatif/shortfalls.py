@@ -32,16 +32,16 @@ from kschedctl.control_plane.workloads.workload import is_status_outdated, key_o
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.wording import Wording, describe_command, quotation
+from kschedctl.objects.text.phrases import duration_phrase
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.products.podless_kinds import MACHINE_KINDS, podless_kind
 from kschedctl.products.sidecar_injectors import injector_of
-from kschedctl.simulation.control_plane import controller_manager_stall, is_untried
-from kschedctl.simulation.pod_start import StartRule
-from kschedctl.simulation.recorded_evictions import past_evictions
-from kschedctl.simulation.records import (
+from kschedctl.simulation.pods.pod_start import StartRule
+from kschedctl.simulation.recorded.control_plane_health import controller_manager_stall, is_untried
+from kschedctl.simulation.recorded.evictions import past_evictions
+from kschedctl.simulation.recorded.records import (
     MAX_AGE,
     RETRY_GRACE,
     SILENT_GRACE,

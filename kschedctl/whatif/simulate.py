@@ -21,29 +21,29 @@ from kschedctl.control_plane.workloads.workload import pod_template, user_facing
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, max_pods_to_create
 from kschedctl.simulation.controllers.gate_owners import GateOwners
 from kschedctl.simulation.controllers.release import install_release
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.controllers.stateful_set import WaitingReplicaController
 from kschedctl.simulation.controllers.workloads import WorkloadController
-from kschedctl.simulation.departing_nodes import departing_nodes
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.simulation.order import EventOrder
-from kschedctl.simulation.records import Records
-from kschedctl.simulation.replicas import resume_controller
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.recorded.departing_nodes import departing_nodes
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop, SinglePassLoop
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.scheduler.replay import ReplayLoop, ReplaySettings
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.sources.content import paused_gc
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.volumes.attachments import blocked_by_volumes
+from kschedctl.simulation.workloads.replicas import resume_controller
+from kschedctl.sources.files.content import paused_gc
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.phases import apply_phase, in_order, in_phases, transition_of
 from kschedctl.whatif.changes.recreation import check_claims_unused, delete_before_apply, deleted_manifests

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.workloads import WorkloadKey, workload_key
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.records import Records
-from kschedctl.simulation.replicas import is_in_rollout, resume_controller
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.workloads.replicas import is_in_rollout, resume_controller
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.whatif.unstarted_pods import unsimulated_refusals

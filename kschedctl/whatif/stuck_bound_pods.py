@@ -13,19 +13,19 @@ from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, pod
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.node import Node, is_unreachable
-from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.api_state import TERMINATION_GRACE
-from kschedctl.simulation.nodes import tolerates_forever
-from kschedctl.simulation.pod_start import StartRule
-from kschedctl.simulation.records import (
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence, plural
+from kschedctl.simulation.nodes.lifecycle import tolerates_forever
+from kschedctl.simulation.pods.pod_start import StartRule
+from kschedctl.simulation.recorded.records import (
     STARTING_REASONS,
     Records,
 )
+from kschedctl.simulation.recorded.young_symptoms import young_symptom
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.simulation.young_symptoms import young_symptom
+from kschedctl.simulation.state.api_state import TERMINATION_GRACE
 from kschedctl.whatif.down_nodes import ready_quotation, shared_outage
 from kschedctl.whatif.missing_pods import Shortfall, desired_count, missing_count
 from kschedctl.whatif.shortfall_wording import (

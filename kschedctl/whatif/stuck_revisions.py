@@ -13,14 +13,14 @@ from kschedctl.control_plane.workloads.stateful_set import REVISION_LABEL, pod_o
 from kschedctl.control_plane.workloads.workload import is_status_outdated, key_of, uses_on_delete_strategy
 from kschedctl.objects.apps import DaemonSet, StatefulSet
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.patches.json_patch import pointer
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.records import SILENT_GRACE, Record, Records, created_after
+from kschedctl.simulation.recorded.records import SILENT_GRACE, Record, Records, created_after
+from kschedctl.simulation.recorded.start_wording import start_wording
 from kschedctl.simulation.stages import BlockReason, Stage
-from kschedctl.simulation.start_wording import start_wording
 
 OLD_REVISION: Final = "OldRevision"
 """The rule of such a reason. A pending pod's cause has the same code."""

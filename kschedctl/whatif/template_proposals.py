@@ -8,13 +8,13 @@ from typing import Final
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.objects.apps import Deployment, StatefulSet
-from kschedctl.objects.json_patch import Operation, add_op, pointer, remove_op
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.tolerations import is_tolerated, tolerates
+from kschedctl.objects.patches.json_patch import Operation, add_op, pointer, remove_op
+from kschedctl.objects.pods.tolerations import is_tolerated, tolerates
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, TRANSIENT_TAINTS, UNREACHABLE_TAINT
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 
 _BUILT_IN_KINDS: Final = frozenset({"Pod", *(kind.__name__ for kind in WORKLOAD_TYPES)})
 

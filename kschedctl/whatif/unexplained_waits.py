@@ -17,15 +17,15 @@ from kschedctl.control_plane.workloads.replica_sets import is_same_template
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.phrases import duration_phrase
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.objects.wording import Wording, describe_command, quotation
-from kschedctl.simulation.control_plane import is_unobserved, unobserved_since
-from kschedctl.simulation.records import SILENT_GRACE, SLOW_GRACE, Records, created_after
-from kschedctl.simulation.replicas import is_in_rollout
-from kschedctl.simulation.slow_starts import slow_pod_wording
+from kschedctl.objects.reporting.wording import Wording, describe_command, quotation
+from kschedctl.objects.text.phrases import duration_phrase
+from kschedctl.simulation.recorded.control_plane_health import is_unobserved, unobserved_since
+from kschedctl.simulation.recorded.records import SILENT_GRACE, SLOW_GRACE, Records, created_after
+from kschedctl.simulation.recorded.slow_starts import slow_pod_wording
 from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.simulation.workloads.replicas import is_in_rollout
 from kschedctl.whatif.missing_pods import Shortfall, missing_count
 from kschedctl.whatif.shortfalls import highest_owners, root_key
 

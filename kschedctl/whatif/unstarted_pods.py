@@ -16,12 +16,12 @@ from kschedctl.control_plane.workloads.replica_sets import is_same_template
 from kschedctl.control_plane.workloads.revisions import outdated_pods, superseding_deployment
 from kschedctl.control_plane.workloads.stateful_set import is_ended_but_not_removed
 from kschedctl.control_plane.workloads.workload import key_of
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.simulation.pod_start import StartRule
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.pods.pod_start import StartRule
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.simulation.store import pod_key

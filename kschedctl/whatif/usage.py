@@ -11,7 +11,7 @@ from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
-from kschedctl.objects.pod_requests import to_saturated_units
+from kschedctl.objects.pods.pod_requests import to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.usage import PodUsage
 from kschedctl.simulation.session import Session

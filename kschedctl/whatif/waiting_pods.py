@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.whatif.changes.changes import Change
 

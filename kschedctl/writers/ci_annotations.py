@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.gate.failures import failing_workloads, findings_about, workload_state
@@ -15,7 +15,7 @@ from kschedctl.reports.gate.sentences import detail_rows, excused_rows, source_l
 from kschedctl.reports.gate.subject import with_gate_diagnostic
 from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.reports.model import Caveat, SourcePlace
-from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.sources.files.content import KUSTOMIZE_PREFIX
 from kschedctl.writers.headings import sentence_case
 from kschedctl.writers.plain_text import diagnostic_text
 

@@ -14,7 +14,7 @@ from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import WriterLoaders, writer_loaders
 
 if TYPE_CHECKING:
-    from kschedctl.objects.report_object import ReportObject
+    from kschedctl.objects.reporting.report_object import ReportObject
 
 
 class ReportKind(Struct, frozen=True):

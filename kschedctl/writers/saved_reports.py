@@ -9,11 +9,11 @@ import msgspec
 from msgspec import Struct
 
 from kschedctl.errors import InputError, Place
-from kschedctl.objects.report_object import ReportObject
+from kschedctl.objects.reporting.report_object import ReportObject
 from kschedctl.reports.model import API_VERSION
 from kschedctl.reports.report_list import ListSummary
-from kschedctl.sources.content import Input
-from kschedctl.sources.document import read_documents
+from kschedctl.sources.files.content import Input
+from kschedctl.sources.parsing.document import read_documents
 from kschedctl.writers.html.embedded_json import extract_list_summary, extract_reports
 from kschedctl.writers.report_kinds import REPORT_KINDS, ReportKind
 

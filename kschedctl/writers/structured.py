@@ -7,7 +7,7 @@ from itertools import chain, islice
 
 import msgspec
 
-from kschedctl.objects.report_object import ReportObject
+from kschedctl.objects.reporting.report_object import ReportObject
 from kschedctl.reports.model import API_VERSION
 from kschedctl.safe_text import safe_json
 from kschedctl.writers.formats import DisplayOptions

@@ -10,7 +10,7 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.candidate_fix import CandidateFix
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import add_op, remove_op
+from kschedctl.objects.patches.json_patch import add_op, remove_op
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from tests.support.applied_fixes import fix_commands

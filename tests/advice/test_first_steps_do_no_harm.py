@@ -8,7 +8,7 @@ from kschedctl.diagnosis.advice.change_commands import commands_of_step
 from kschedctl.diagnosis.advice.definitions import Definitions
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
-from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.fixes import FixReport, RemedyChange
 from kschedctl.simulation.store import Store

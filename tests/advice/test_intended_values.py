@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.similar_names import is_other_form
+from kschedctl.objects.text.similar_names import is_other_form
 from tests.support import manifests as m
 from tests.support.cases import Case, container, labeled, patched, web, with_fix
 from tests.support.check_clusters import app, running

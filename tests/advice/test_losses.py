@@ -11,7 +11,7 @@ from kschedctl.diagnosis.advice.losses import losses_of
 from kschedctl.diagnosis.advice.sources import table
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
-from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Delete, EvictPod, Scale
 from kschedctl.whatif.changes.object_changes import JsonPatch

@@ -20,9 +20,9 @@ from kschedctl.diagnosis.causes.steps.costs import COSTS, fix_cost
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodEviction, PodPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.constraints import Toleration
-from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, remove_op, to_document
+from kschedctl.objects.patches.json_patch import add_op, add_with_parents, apply_patch, remove_op, to_document
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.pods.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from tests.support.applied_fixes import suggest_fixes

@@ -11,7 +11,7 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.costs import COSTS, cheapest_first, fix_cost
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import add_op, apply_patch, remove_op
+from kschedctl.objects.patches.json_patch import add_op, apply_patch, remove_op
 
 _NODE = Reference("Node", "", "n1")
 

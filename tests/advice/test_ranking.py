@@ -12,7 +12,7 @@ from kschedctl.diagnosis.causes.steps.costs import COSTS
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Harm
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.diagnosis.causes.steps.suspect import SuspectField
-from kschedctl.objects.loss import ChangeLoss, LossKind
+from kschedctl.objects.reporting.loss import ChangeLoss, LossKind
 
 OUTAGE = frozenset({ChangeLoss(LossKind.OUTAGE, "shop/web")})
 EVIDENCE = (SuspectField(WorkloadKey("Deployment", "shop", "web"), "/spec/template/spec/nodeSelector/pool"),)

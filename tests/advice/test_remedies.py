@@ -8,8 +8,8 @@ import pytest
 
 from kschedctl import JsonPatch
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import remove_op
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.objects.patches.json_patch import remove_op
+from kschedctl.simulation.state.api_state import ApiState
 from tests.support import cli
 from tests.support.builders import made, node
 from tests.support.mutated_workloads import FULL, PDB, POOL, apps, container, deployment, manifest, pool, running

@@ -9,7 +9,7 @@ import pytest
 from kschedctl import Cluster, explain
 from kschedctl.diagnosis.advice import kubectl
 from kschedctl.diagnosis.causes.steps.edits import Reference
-from kschedctl.objects.similar_names import closest_name
+from kschedctl.objects.text.similar_names import closest_name
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.builders import node, pod

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kschedctl.objects.json_patch import add_op, apply_patch, remove_op
+from kschedctl.objects.patches.json_patch import add_op, apply_patch, remove_op
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.fixes import FixReport, RemedyChange
 from kschedctl.reports.layout.paragraphs import edit_lines

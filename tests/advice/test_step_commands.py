@@ -8,7 +8,7 @@ from kschedctl.diagnosis.advice.definitions import Definitions
 from kschedctl.diagnosis.advice.kubectl import for_all_nodes, recreate
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.volumes.static_binding import retain_command
-from kschedctl.objects.json_patch import add_op, remove_op
+from kschedctl.objects.patches.json_patch import add_op, remove_op
 from kschedctl.reports.command_target import with_context
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.simulation.store import Store

@@ -7,7 +7,7 @@ import pytest
 from kschedctl import Cluster, scheduler_of
 from kschedctl.control_plane.admission.rejection import AdmissionRejection
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES, expand
-from kschedctl.simulation.replacement import replacement_pod
+from kschedctl.simulation.pods.replacement import replacement_pod
 from kschedctl.simulation.session import Session
 from tests.support import manifests as m
 from tests.support.cases import Case, cron_job, labeled, parsed, patched, web

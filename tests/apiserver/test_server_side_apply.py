@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from kschedctl.sources.field_managers import ownership_of
+from kschedctl.sources.applied.field_managers import ownership_of
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.findings import BASE

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl import Cluster, Scale, simulate
 from kschedctl.simulation.controllers import node_autoscalers
-from kschedctl.sources.snapshot import Header
+from kschedctl.sources.snapshots.snapshot import Header
 from kschedctl.whatif.capacity import autoscaler_growth
 from tests.support import cli
 from tests.support import manifests as m

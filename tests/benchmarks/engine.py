@@ -27,8 +27,8 @@ from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.session import Session
-from kschedctl.sources.snapshot import Header, Snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.snapshot import Header, Snapshot
+from kschedctl.sources.snapshots.writer import save_snapshot
 from kschedctl.whatif.transaction.transaction import Transaction
 from tests.benchmarks import clusters
 from tests.benchmarks.clusters import Data

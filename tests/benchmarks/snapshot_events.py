@@ -11,7 +11,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from kschedctl.sources.missing_kinds import cluster_role
+from kschedctl.sources.snapshots.missing_kinds import cluster_role
 from tests.support import manifests as m
 from tests.support.control_plane import ControlPlane
 

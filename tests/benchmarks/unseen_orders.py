@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from kschedctl import Cluster
 from kschedctl.control_plane.autoscaling.settings import read_instance_types
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.operations.plan.api import PlanQuestion, plan
 from kschedctl.operations.plan.shrink import ConsolidationQuestion, consolidate
 from kschedctl.simulation.modes import FailMode

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, INITIALIZED, NODE_POOL, REGISTERED
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE, INITIALIZED, NODE_POOL, REGISTERED
 from tests.support import cluster_autoscaler as ca
 from tests.support import karpenter as k
 from tests.support import manifests as m

@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from kschedctl.diagnosis.causes.suspects.bisection import smallest_set
 from kschedctl.diagnosis.causes.suspects.differences import in_one_patch
-from kschedctl.objects.json_patch import add_op, apply_patch, remove_op, replace_op
+from kschedctl.objects.patches.json_patch import add_op, apply_patch, remove_op, replace_op
 
 
 @given(st.sets(st.integers(0, 999), min_size=1, max_size=3))

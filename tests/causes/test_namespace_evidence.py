@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.diagnosis.causes.recorded.rejection import recorded_rejection
-from kschedctl.simulation.records import Records
+from kschedctl.simulation.recorded.records import Records
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import parsed

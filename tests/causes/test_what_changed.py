@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from kschedctl.objects.similar_names import closest_name
+from kschedctl.objects.text.similar_names import closest_name
 from tests.accuracy.consistency import same_causes
 from tests.support import cli
 from tests.support import manifests as m

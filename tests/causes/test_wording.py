@@ -6,7 +6,7 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, C
 from kschedctl.diagnosis.causes.naming import NamedNodes
 from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection
-from kschedctl.objects.phrases import as_clause
+from kschedctl.objects.text.phrases import as_clause
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import patched

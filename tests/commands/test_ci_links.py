@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from commands import ci
-from kschedctl.sources.checkout_links import CHECKOUT_VARIABLE
+from kschedctl.sources.files.checkout_links import CHECKOUT_VARIABLE
 from tests.support.pull_requests import NAMESPACE, NODES, SYSTEM, app, write
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="creates links")

@@ -12,7 +12,7 @@ import pytest
 from commands.errors import run_guarded
 from kschedctl.errors import InputError
 from kschedctl.operations.sweep.results_file import SweepResultsFile
-from kschedctl.sources.content import Input
+from kschedctl.sources.files.content import Input
 from tests.support import cli
 from tests.support.builders import node, pod
 from tests.support.input_files import write_list

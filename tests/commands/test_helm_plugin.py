@@ -11,7 +11,7 @@ from msgspec.structs import asdict
 
 from kschedctl.errors import UsageError
 from kschedctl.gitops.charts.options import HelmCommand
-from kschedctl.sources.charts import ChartReference
+from kschedctl.sources.manifests.charts import ChartReference
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import annotated, job

@@ -102,7 +102,7 @@ write = atomic_write.write_lines
 def ended(stream, items):
     os.kill(os.getpid(), {int(number)})
     write(stream, items)
-import kschedctl.sources.snapshot_writer as writer
+import kschedctl.sources.snapshots.writer as writer
 writer.write_lines = ended
 from commands.main import run
 run()

@@ -108,9 +108,9 @@ def test_help_imports_nothing_heavy(module):
         "kschedctl.control_plane.scheduler.cycle.evaluation_cache",
         "kschedctl.control_plane.scheduler.queue.api_server",
         "kschedctl.simulation.simulator",
-        "kschedctl.simulation.nodes",
-        "kschedctl.simulation.disruption_budgets",
-        "kschedctl.simulation.api_state",
+        "kschedctl.simulation.nodes.lifecycle",
+        "kschedctl.simulation.eviction.disruption_budgets",
+        "kschedctl.simulation.state.api_state",
         "kschedctl.whatif.changes.changes",
     ],
 )

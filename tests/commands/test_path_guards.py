@@ -19,7 +19,7 @@ from kschedctl.commands.output_files import MAY_BE_EMPTY
 from commands.output_files import OUTPUT_OPTIONS, takes_path
 from commands.program import root_command
 from kschedctl.observer import SILENT
-from kschedctl.sources.rendered_output import FAILURE_FILE
+from kschedctl.sources.manifests.rendered_output import FAILURE_FILE
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.check_clusters import app
@@ -193,7 +193,7 @@ def workspace(originals, tmp_path, monkeypatch, key):
     monkeypatch.setenv("PATH", os.getcwd(), prepend=os.pathsep)
     monkeypatch.setenv("KUBECONFIG", "kubeconfig-admin.json")
     monkeypatch.setattr("commands.mcp_server.serve", lambda load, _namespace: load(SILENT))
-    monkeypatch.setattr("kschedctl.sources.content.SMALL_UNPACKED_BYTES", 2**16)
+    monkeypatch.setattr("kschedctl.sources.files.content.SMALL_UNPACKED_BYTES", 2**16)
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from commands.streams import configure_streams
-from kschedctl.sources.atomic_write import open_atomic
+from kschedctl.sources.files.atomic_write import open_atomic
 from tests.support.builders import node, pod
 
 

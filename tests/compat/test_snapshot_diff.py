@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from kschedctl.objects.kinds import STORED_KINDS
-from kschedctl.sources.field_types import field_types
-from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS
-from kschedctl.sources.stored_fields import added_after
+from kschedctl.sources.applied.kept_annotations import KEPT_ANNOTATIONS
+from kschedctl.sources.parsing.field_types import field_types
+from kschedctl.sources.snapshots.stored_fields import added_after
 from tests.support import cli
 
 RELEASES = Path(__file__).parent / "releases"

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from kschedctl import Cluster
-from kschedctl.objects.template_digest import RESTARTED, SIMULATED_RESTART
-from kschedctl.sources.stored_fields import as_stored_by
+from kschedctl.objects.digests.template_digest import RESTARTED, SIMULATED_RESTART
+from kschedctl.sources.snapshots.stored_fields import as_stored_by
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import patched

@@ -10,8 +10,8 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain, explain_pod
 from kschedctl.operations.gate.api import gate
 from kschedctl.operations.scheduler import scheduler_of
-from kschedctl.sources.snapshot import Header, Snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.snapshot import Header, Snapshot
+from kschedctl.sources.snapshots.writer import save_snapshot
 from kschedctl.whatif.changes.changes import AddNode, DrainNodes
 from tests.support.builders import made, node, pod
 from tests.support.input_files import write_list

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.sources.load import load
 from kschedctl.sources.snapshot_conversion import to_snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.writer import save_snapshot
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s

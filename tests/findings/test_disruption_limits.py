@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.text.phrases import lower_first
 from tests.support import manifests as m
 from tests.support.findings import BASE, NODES, PROBE, outcome
 from tests.support.running_workloads import running

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from kschedctl.diagnosis.findings.kind_roles import Activity, roles_of
-from kschedctl.sources import missing_kinds
+from kschedctl.sources.snapshots import missing_kinds
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, cron_job, gate, job, labeled, web

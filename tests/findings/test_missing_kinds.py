@@ -19,9 +19,9 @@ from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.reports.explain.sentences import verdict
 from kschedctl.reports.preempt.sentences import verdict as preempt_verdict
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
-from kschedctl.sources import missing_kinds
-from kschedctl.sources.snapshot import Header, Snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots import missing_kinds
+from kschedctl.sources.snapshots.snapshot import Header, Snapshot
+from kschedctl.sources.snapshots.writer import save_snapshot
 from kschedctl.whatif.changes.changes import Scale
 from tests.support.builders import made, node, pod
 

@@ -10,7 +10,7 @@ import pytest
 from kschedctl import Cluster
 from kschedctl.diagnosis.findings.checks.kinds import NOT_JUDGED
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.text.phrases import lower_first
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s

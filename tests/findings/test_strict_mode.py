@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.sources.snapshot import API_VERSION, KIND
+from kschedctl.sources.snapshots.snapshot import API_VERSION, KIND
 from tests.support import cli
 from tests.support.builders import node, pod
 from tests.support.own_formats import VERSION, caveats, scenario

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import yaml
 
-from kschedctl.objects.template_digest import compute_digest
+from kschedctl.objects.digests.template_digest import compute_digest
 from tests.laws.files import write_unique
 from tests.laws.screens import Screen, show
 from tests.support import manifests as m

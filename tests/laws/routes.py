@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from kschedctl import Cluster
 from kschedctl.diagnosis.causes.base import key_of_named
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from tests.laws.problems import Problem
 from tests.laws.screens import Screen, show
 from tests.support import manifests as m

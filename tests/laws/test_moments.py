@@ -10,7 +10,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.stateful_set import REVISION_LABEL, expand_stateful_set
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.exported_objects import as_exported
+from kschedctl.simulation.state.exported_objects import as_exported
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 from tests.laws.questions import ask
 from tests.support import manifests as m

@@ -7,7 +7,7 @@ import pytest
 from kschedctl.errors import ClusterError
 from kschedctl.live import TakeOptions, take_snapshot
 from kschedctl.objects.kinds import KINDS
-from kschedctl.sources.snapshot import Snapshot
+from kschedctl.sources.snapshots.snapshot import Snapshot
 from tests.support.live.server import NOW, OLD_TOKEN, PDBS, PODS, Reply, items, status
 
 FAULTS = {

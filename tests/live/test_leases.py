@@ -9,7 +9,7 @@ from kschedctl.objects.leases import Lease
 from kschedctl.sources.load import load
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.snapshot_conversion import to_snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.writer import save_snapshot
 from tests.support.live.server import Reply, take
 
 PATH = "/apis/coordination.k8s.io/v1/namespaces/{}/leases/{}"

@@ -4,8 +4,8 @@ import pytest
 
 from kschedctl.sources.load import load
 from kschedctl.sources.redaction.redact import redact_names
-from kschedctl.sources.snapshot import recorded_served_kinds
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.snapshot import recorded_served_kinds
+from kschedctl.sources.snapshots.writer import save_snapshot
 from tests.support.live.server import Reply, take
 
 SERVED = {"metrics.k8s.io/v1beta1": None, "ray.io/v1": ("RayCluster", "RayJob"), "v1": ("Pod",)}

@@ -17,8 +17,8 @@ from kschedctl.live import connect, read_cluster, take_snapshot
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.snapshot import Snapshot
+from kschedctl.sources.snapshots.snapshot import Snapshot
+from kschedctl.sources.stored_forms.reduction import reduce_object
 from tests.support.live.server import DATA, NODES, NOW, OLD_TOKEN, PDBS, PODS, ApiServer, Reply, items, status, take
 
 

@@ -10,7 +10,7 @@ import pytest
 from kschedctl.live import Connection, read_cluster, take_snapshot
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain_pending
-from kschedctl.sources.reduction import reduce_object
+from kschedctl.sources.stored_forms.reduction import reduce_object
 from tests.support.live.server import DATA
 
 NOW = datetime(2026, 11, 28, 16, 0, tzinfo=UTC)

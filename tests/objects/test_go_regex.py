@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.objects.go_regex import RegexError, find, find_all, pattern_error
+from kschedctl.objects.go.regex import RegexError, find, find_all, pattern_error
 from tests.support.hypothesis_profiles import examples
 
 ATOMS = [

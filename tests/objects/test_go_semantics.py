@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.objects.go_semantics import parse_int, quote, round_half_away, truncating_div, wrap_int64
+from kschedctl.objects.go.semantics import parse_int, quote, round_half_away, truncating_div, wrap_int64
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, pointer, remove_op, replace_op
+from kschedctl.objects.patches.json_patch import add_op, add_with_parents, apply_patch, pointer, remove_op, replace_op
 
 
 @pytest.mark.parametrize(

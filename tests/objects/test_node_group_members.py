@@ -4,7 +4,7 @@ import pytest
 
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import GroupMatcher
+from kschedctl.objects.nodes.node_group_members import GroupMatcher
 
 
 @pytest.mark.parametrize(("name", "group"), [("spare-1a2b3c4d5e6f7a8b", "spare"), ("spare-1", None)])

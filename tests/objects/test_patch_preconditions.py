@@ -4,8 +4,8 @@ import copy
 
 import pytest
 
-from kschedctl.objects.json_patch import add_op, apply_patch, remove_op, replace_op, value_at
-from kschedctl.objects.patch_preconditions import with_preconditions
+from kschedctl.objects.patches.json_patch import add_op, apply_patch, remove_op, replace_op, value_at
+from kschedctl.objects.patches.patch_preconditions import with_preconditions
 from tests.support.printed_steps import apply_printed_patch
 
 DOCUMENT = {

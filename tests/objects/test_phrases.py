@@ -1,6 +1,6 @@
 import pytest
 
-from kschedctl.objects.phrases import (
+from kschedctl.objects.text.phrases import (
     change_phrase,
     count_of_total,
     duration_phrase,

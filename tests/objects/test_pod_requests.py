@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from kschedctl.objects.pod import PodSpec, PodStatus
-from kschedctl.objects.pod_requests import (
+from kschedctl.objects.pods.pod_requests import (
     ResizeRules,
     fit_score_requests,
     host_ports,

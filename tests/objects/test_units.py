@@ -4,7 +4,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from kschedctl.objects.units import (
+from kschedctl.objects.text.units import (
     amount_phrase,
     format_distinct_amounts,
     format_resource_amount,

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kschedctl import operations
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.operations.shared.alternatives import Alternative, Effect
 from kschedctl.operations.shared.standing import Standing
 from kschedctl.reports.model import Caveat

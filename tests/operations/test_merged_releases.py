@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.strategic_merge import strategic_merge
+from kschedctl.objects.patches.strategic_merge import strategic_merge
 from tests.support import manifests as m
 from tests.support.applied_objects import deployed, edited, in_container, in_pod, marked, scaled
 from tests.support.cases import Case, gate, labeled, patched, with_fix

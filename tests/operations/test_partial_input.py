@@ -7,7 +7,7 @@ import pytest
 
 from kschedctl.diagnosis.causes.recorded.reason_kinds import REASON_KINDS
 from kschedctl.diagnosis.causes.recorded.rejection import recorded_rejection
-from kschedctl.simulation.records import Records
+from kschedctl.simulation.recorded.records import Records
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s

@@ -5,7 +5,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.fixes import FixReport

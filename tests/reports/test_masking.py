@@ -8,7 +8,7 @@ from kschedctl.commands.mcp_results import tool_result
 from kschedctl.commands.mcp_tools import ask
 
 from kschedctl import Cluster
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.observer import SILENT
 from kschedctl.reports.blocked_facts import QuotedRecord
 from kschedctl.reports.masking import mask_image, mask_value, masked

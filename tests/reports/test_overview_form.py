@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject
 from kschedctl.reports.fixes import FixReport

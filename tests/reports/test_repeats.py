@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.reports.blocked_facts import QuotedRecord, RevisionDifference, WorkloadFacts
 from kschedctl.reports.cause_settings import RUNNING_REVISION
 from kschedctl.reports.diagnostic.repeats import quoting_sentences, telling_records, unstated_differences

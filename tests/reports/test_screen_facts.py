@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.objects.phrases import lower_first
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import lower_first
 from kschedctl.reports.cause_settings import setting_rows
 from kschedctl.reports.model import Blocked, BlockedCause
 from tests.support import cli

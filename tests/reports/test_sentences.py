@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.explain.model import (
     PreemptionCandidate,
     PreemptionFailure,

@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
-from kschedctl.objects.units import format_in_one_unit
+from kschedctl.objects.text.units import format_in_one_unit
 from kschedctl.reports.blocked_facts import ComparedReason, RejectingNodes
 from kschedctl.reports.facts.nodes import filter_table
 from kschedctl.reports.facts.pools import group_title

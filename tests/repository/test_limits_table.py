@@ -12,8 +12,9 @@ from kschedctl.control_plane.scheduler.dra import search
 from kschedctl.control_plane.workloads.limits import MAX_ADDED_NODES, MAX_GENERATED_PODS, MAX_REPLICAS, SUPPORTED_PODS
 from kschedctl.objects.quantity import MAX_DIGITS
 from kschedctl.operations.explain.feature_gate_effects import _MAX_GATES_TIMES_OBJECTS
-from kschedctl.sources import content, yaml_builder
-from kschedctl.sources.object_collector import _MAX_LIST_DEPTH
+from kschedctl.sources.files import content
+from kschedctl.sources.loading.object_collector import _MAX_LIST_DEPTH
+from kschedctl.sources.parsing import yaml_builder
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS
 from kschedctl.whatif.risks.loss_simulator import MAX_LOSSES
 from kschedctl.whatif.sweeps.sweep_file import _MAX_SCENARIOS

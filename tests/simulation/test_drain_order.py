@@ -6,7 +6,7 @@ import pytest
 
 import kschedctl
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.drain import drain as drain_nodes
 from tests.support.mutated_workloads import running

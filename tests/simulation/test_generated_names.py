@@ -4,7 +4,7 @@ import pytest
 
 from kschedctl.control_plane.workloads.daemon_set import expand_daemon_set, pinned_node
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.simulation.api_state import ApiState, ShutdownMode
+from kschedctl.simulation.state.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.store import pod_key
 from tests.support import manifests as m
 from tests.support.cases import parsed

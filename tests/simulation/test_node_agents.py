@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.objects.dra import ResourceSlice
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import AddNode
 from tests.support import agent_clusters as a
 from tests.support import cli

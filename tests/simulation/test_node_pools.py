@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.node_group_members import GroupMatcher
+from kschedctl.objects.nodes.node_group_members import GroupMatcher
 from tests.support.builders import made
 from tests.support.whatif import node, workload
 

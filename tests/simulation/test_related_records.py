@@ -11,14 +11,14 @@ from kschedctl.diagnosis.findings.eviction_words import eviction_wording
 from kschedctl.objects.pod import Pod
 from kschedctl.products.launch_errors import launch_error_of
 from kschedctl.products.start_failures import start_failure_of
-from kschedctl.simulation.launch_failures import node_pool_failures
-from kschedctl.simulation.recorded_evictions import past_evictions
-from kschedctl.simulation.records import Records
-from kschedctl.simulation.related_records import related_records
-from kschedctl.sources.evidence import MAX_MESSAGE_LENGTH, without_irrelevant_events
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.snapshot import Header
-from kschedctl.sources.stored_fields import as_stored_by
+from kschedctl.simulation.recorded.evictions import past_evictions
+from kschedctl.simulation.recorded.launch_failures import node_pool_failures
+from kschedctl.simulation.recorded.records import Records
+from kschedctl.simulation.recorded.related_records import related_records
+from kschedctl.sources.recorded.evidence import MAX_MESSAGE_LENGTH, without_irrelevant_events
+from kschedctl.sources.snapshots.snapshot import Header
+from kschedctl.sources.snapshots.stored_fields import as_stored_by
+from kschedctl.sources.stored_forms.reduction import reduce_object
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import karpenter

@@ -9,7 +9,7 @@ from kschedctl.errors import EndlessError
 from kschedctl.objects.node import Node
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.registry import CONTROLLERS
-from kschedctl.simulation.nodes import add_nodes
+from kschedctl.simulation.nodes.lifecycle import add_nodes
 from tests.support.own_formats import VERSION, catalogue, scenario
 from tests.support.whatif import made, node, placements, pod, replica, run, workload
 

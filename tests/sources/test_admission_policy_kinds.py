@@ -5,9 +5,9 @@ import pytest
 from kschedctl.control_plane.admission.policies import may_change_scheduling
 from kschedctl.sources.load import load
 from kschedctl.sources.redaction import redact_names
-from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot_conversion import to_snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.writer import save_snapshot
+from kschedctl.sources.stored_forms.reduction import reduce_object
 from tests.support.builders import made
 from tests.support.input_files import write_list
 from tests.support.manifests import manifest

@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from kschedctl.errors import InputError
-from kschedctl.sources.atomic_write import open_atomic
+from kschedctl.sources.files.atomic_write import open_atomic
 
 
 def write(path, data=b"new"):

@@ -5,7 +5,7 @@ import gzip
 import pytest
 
 from kschedctl.errors import InputErrors, KschedError
-from kschedctl.sources import content
+from kschedctl.sources.files import content
 from kschedctl.sources.load import load
 from tests.support.sources import NODE, POD, json_bytes, list_of, node, pod
 

@@ -10,7 +10,7 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.diagnosis.advice.change_commands import commands_of_change
 from kschedctl.diagnosis.advice.definitions import Definitions
 from kschedctl.simulation.store import Store
-from kschedctl.sources.custom_workloads import built_in_rules, pod_templates_schema
+from kschedctl.sources.operators.custom_workloads import built_in_rules, pod_templates_schema
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.manifests import load_manifests
 

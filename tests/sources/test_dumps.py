@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kschedctl.errors import InputError
-from kschedctl.sources import archive, content
+from kschedctl.sources.files import archive, content
 from kschedctl.sources.load import load
 from tests.support.dumps import BUNDLE, CLUSTER_INFO, MUST_GATHER, NODE, PODS, VELERO, codes, served, untyped, write
 

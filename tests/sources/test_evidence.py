@@ -11,11 +11,11 @@ from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.extensions import CustomResourceDefinition, ValidatingWebhookConfiguration
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
-from kschedctl.sources.evidence import MAX_MESSAGE_LENGTH
 from kschedctl.sources.load import load
+from kschedctl.sources.recorded.evidence import MAX_MESSAGE_LENGTH
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.snapshot_conversion import to_snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.writer import save_snapshot
 from tests.support.dumps import BUNDLE, CLUSTER_INFO, CRD, DB, MUST_GATHER, NODE, VELERO, event, of_type, untyped
 from tests.support.sources import list_of
 

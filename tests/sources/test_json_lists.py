@@ -7,9 +7,9 @@ import random
 import pytest
 
 from kschedctl.errors import KschedError
-from kschedctl.sources import document
-from kschedctl.sources.json_lists import read_list
 from kschedctl.sources.load import load
+from kschedctl.sources.parsing import document
+from kschedctl.sources.parsing.json_lists import read_list
 from tests.support.builders import node, pod
 
 ITEMS = [

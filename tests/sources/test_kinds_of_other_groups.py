@@ -8,7 +8,7 @@ from kschedctl.objects.meta import ObjectMeta, OwnerReference
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.load import load
 from kschedctl.sources.redaction import redact_names
-from kschedctl.sources.snapshot import Header, Snapshot
+from kschedctl.sources.snapshots.snapshot import Header, Snapshot
 
 
 class Notes(list):

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from kschedctl.errors import InputError
-from kschedctl.sources.krr import read_krr
+from kschedctl.sources.recorded.krr import read_krr
 from tests.support.recommendations import scan
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from kschedctl.errors import InputError, InputErrors, KschedError
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.sources import content
+from kschedctl.sources.files import content
 from kschedctl.sources.load import load
 from tests.support.sources import NODE, POD
 

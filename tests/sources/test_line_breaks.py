@@ -6,8 +6,8 @@ import pytest
 import yaml
 
 from kschedctl.errors import InputError
-from kschedctl.sources.document import load_document
 from kschedctl.sources.load import load
+from kschedctl.sources.parsing.document import load_document
 from tests.support.sources import NODE, POD, list_of, node
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")

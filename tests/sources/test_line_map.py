@@ -7,9 +7,9 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.sources.json_line_numbers import json_line_map
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.yaml_line_numbers import yaml_line_map
+from kschedctl.sources.parsing.json_line_numbers import json_line_map
+from kschedctl.sources.parsing.line_map import path_text
+from kschedctl.sources.parsing.yaml_line_numbers import yaml_line_map
 
 
 @pytest.mark.parametrize(

@@ -14,8 +14,8 @@ from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.document import load_document, load_documents
 from kschedctl.sources.load import LoadedObjects, load
+from kschedctl.sources.parsing.document import load_document, load_documents
 from tests.support.sources import NODE, POD, Notes, json_bytes, list_of, node, pod
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")

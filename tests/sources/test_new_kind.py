@@ -135,7 +135,7 @@ from kschedctl.control_plane.scheduler.framework.versions import parse_version
 from kschedctl.control_plane.scheduler.framework.versions.served_apis import unserved_api_error
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import BY_GROUP_KIND, kind_of
-from kschedctl.sources.missing_kinds import forbidden
+from kschedctl.sources.snapshots.missing_kinds import forbidden
 from kschedctl.sources.load import load
 
 built_in, added = BY_GROUP_KIND["scheduling.k8s.io", "Workload"], BY_GROUP_KIND["{GROUP}", "Workload"]

@@ -7,10 +7,10 @@ import json
 import msgspec
 import pytest
 
+from kschedctl.objects.digests.template_digest import with_digest
 from kschedctl.objects.kinds import KIND_BY_GVK
-from kschedctl.objects.template_digest import with_digest
 from kschedctl.sources.load import load
-from kschedctl.sources.older_api_versions import OLDER_VERSIONS
+from kschedctl.sources.validation.older_api_versions import OLDER_VERSIONS
 
 _TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
 _SELECTOR = {"matchLabels": {"app": "web"}}

@@ -7,7 +7,7 @@ from importlib.resources import files
 import pytest
 
 from kschedctl import KschedError
-from kschedctl.sources.custom_workloads import load_pod_templates
+from kschedctl.sources.operators.custom_workloads import load_pod_templates
 from kschedctl.whatif.manifests import load_manifests
 from tests.support import cli
 from tests.support.builders import HOST, ZONE, node

@@ -8,9 +8,9 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolumeClaim
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.quantities import QuantityCheck, quantity_message
-from kschedctl.sources.typed_decoding import decode
+from kschedctl.sources.parsing.line_map import path_text
+from kschedctl.sources.parsing.typed_decoding import decode
+from kschedctl.sources.validation.quantities import QuantityCheck, quantity_message
 
 BAD = {"cpu": "500m", "memory": "lots"}
 

@@ -24,8 +24,8 @@ from kschedctl.sources.redaction.field_policy import (
     string_fields,
     unclassified_fields,
 )
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.snapshot import Header, Snapshot
+from kschedctl.sources.snapshots.snapshot import Header, Snapshot
+from kschedctl.sources.stored_forms.reduction import reduce_object
 from tests.support.sources import struct_types
 
 PRIVATE = "private"

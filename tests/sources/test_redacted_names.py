@@ -9,7 +9,7 @@ from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.redaction.derived_names import DerivedName, ordered_tokens
-from kschedctl.sources.snapshot import Header, MissingKind, Note, RecordedOrigin, Snapshot
+from kschedctl.sources.snapshots.snapshot import Header, MissingKind, Note, RecordedOrigin, Snapshot
 
 NAME = st.from_regex(r"[a-c0-2]([-.a-c0-2]{0,5}[a-c0-2])?", fullmatch=True)
 

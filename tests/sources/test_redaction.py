@@ -13,8 +13,8 @@ from kschedctl.conformance.replay import replay
 from kschedctl.conformance.scenario import GoldenCase, GoldenScenario
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.redaction import redact_names
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.snapshot import Header, Snapshot
+from kschedctl.sources.snapshots.snapshot import Header, Snapshot
+from kschedctl.sources.stored_forms.reduction import reduce_object
 from tests.support.conformance import CATEGORIES, some_cases
 
 NO_NAMES = re.compile(r'"(?:apiVersion|uid)":"[^"]*"')

@@ -10,8 +10,8 @@ import pytest
 import kschedctl
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS
-from kschedctl.sources.reduction import reduce_object
+from kschedctl.sources.applied.kept_annotations import KEPT_ANNOTATIONS
+from kschedctl.sources.stored_forms.reduction import reduce_object
 
 SECRET = "do-not-store-me"
 KEPT = "volume.kubernetes.io/selected-node"

@@ -1,8 +1,8 @@
 """Removed API versions."""
 
 from kschedctl.objects.kinds import KIND_BY_GVK, KINDS, is_upstream_group
-from kschedctl.sources.older_api_versions import OLDER_VERSIONS
-from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
+from kschedctl.sources.validation.older_api_versions import OLDER_VERSIONS
+from kschedctl.sources.validation.removed_api_versions import REMOVED_VERSIONS
 
 
 def test_removed_versions_table_excludes_supported_kinds():

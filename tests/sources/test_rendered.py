@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.sources.yaml import read_yaml
+from kschedctl.sources.parsing.yaml import read_yaml
 
 
 @pytest.mark.parametrize(

@@ -7,10 +7,10 @@ import msgspec
 import pytest
 
 from kschedctl.objects.pod import Pod
-from kschedctl.sources import object_collector, shared_parts
-from kschedctl.sources.content import release_pages
+from kschedctl.sources.files.content import release_pages
 from kschedctl.sources.load import load
-from kschedctl.sources.shared_parts import SharedParts
+from kschedctl.sources.loading import object_collector, shared_parts
+from kschedctl.sources.loading.shared_parts import SharedParts
 from tests.support.input_files import write_list
 
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.objects.phrases import as_clause
+from kschedctl.objects.text.phrases import as_clause
 from kschedctl.operations.cluster import Cluster
 from kschedctl.sources.load import load
 from kschedctl.sources.snapshot_conversion import to_snapshot

@@ -17,9 +17,9 @@ from kschedctl.errors import InputError, InputErrors
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.sources.load import load
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.snapshot import Header, MissingKind, Note, PolicyRule, RecordedOrigin, Snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.snapshot import Header, MissingKind, Note, PolicyRule, RecordedOrigin, Snapshot
+from kschedctl.sources.snapshots.writer import save_snapshot
+from kschedctl.sources.stored_forms.reduction import reduce_object
 from tests.support.conformance import CATEGORIES, some_cases
 from tests.support.snapshot_schema import snapshot_schema
 from tests.support.sources import node, pod
@@ -222,7 +222,7 @@ def test_truncated_snapshot_is_reported_as_truncated(share):
 
 
 def test_snapshot_can_be_loaded_from_yaml():
-    from kschedctl.sources.document import load_document
+    from kschedctl.sources.parsing.document import load_document
 
     data = load_document(saved(*REPLICAS, node("n1"))).data
     with open("s.yaml", "wb") as file:

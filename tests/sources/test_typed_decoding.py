@@ -7,8 +7,8 @@ from msgspec import field
 from kschedctl.objects.int_or_percent import IntOrPercent
 from kschedctl.objects.kinds import KINDS, Kind
 from kschedctl.objects.meta import Int32, KubeObject, RawQuantity
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode, decode_slowly
+from kschedctl.sources.parsing.line_map import path_text
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode, decode_slowly
 
 
 class Inner(KubeObject, frozen=True):

@@ -9,8 +9,8 @@ import pytest
 from kschedctl.errors import InputError
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.sources.load import load
-from kschedctl.sources.unknown_fields import unknown_fields
-from kschedctl.sources.yaml import read_yaml
+from kschedctl.sources.parsing.yaml import read_yaml
+from kschedctl.sources.validation.unknown_fields import unknown_fields
 from tests.support.fixture_files import find_fixtures
 from tests.support.sources import NODE, POD, Notes, json_bytes, list_of, pod
 

@@ -9,12 +9,12 @@ from kschedctl._version import __version__
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.kinds import KIND_BY_TYPE, STORED_KINDS
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
-from kschedctl.sources.list_writer import save_directory, save_list
 from kschedctl.sources.load import concat_loaded, load
 from kschedctl.sources.redaction import redact_names
-from kschedctl.sources.snapshot import API_VERSION, KIND
 from kschedctl.sources.snapshot_conversion import to_snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.list_writer import save_directory, save_list
+from kschedctl.sources.snapshots.snapshot import API_VERSION, KIND
+from kschedctl.sources.snapshots.writer import save_snapshot
 from tests.support.sources import node
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")

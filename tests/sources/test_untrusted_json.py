@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from kschedctl.sources.untrusted_json import parse_json
+from kschedctl.sources.parsing.untrusted_json import parse_json
 
 
 @pytest.mark.parametrize(

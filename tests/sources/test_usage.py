@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from kschedctl.errors import InputError
-from kschedctl.sources.input_time import input_time
 from kschedctl.sources.load import load
+from kschedctl.sources.snapshots.input_time import input_time
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import usage as u

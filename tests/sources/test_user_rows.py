@@ -4,7 +4,7 @@ import pytest
 
 from kschedctl import KschedError
 from kschedctl.errors import problems_of
-from kschedctl.sources.custom_workloads import load_pod_templates
+from kschedctl.sources.operators.custom_workloads import load_pod_templates
 from kschedctl.whatif.manifests import load_manifests
 from tests.support import manifests as m
 from tests.support.cases import Case, container, patched

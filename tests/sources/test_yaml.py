@@ -7,8 +7,8 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.sources import yaml as reader
-from kschedctl.sources.yaml import read_yaml
+from kschedctl.sources.parsing import yaml as reader
+from kschedctl.sources.parsing.yaml import read_yaml
 
 UNKNOWN_ALIAS = "this refers to an anchor that is not defined before it; quote a value that starts with *"
 

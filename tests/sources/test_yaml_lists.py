@@ -10,11 +10,11 @@ import yaml
 
 from kschedctl.errors import KschedError
 from kschedctl.objects.pod import Pod
-from kschedctl.sources import document
 from kschedctl.sources.load import load
-from kschedctl.sources.yaml import read_yaml
-from kschedctl.sources.yaml_block import BlockReader
-from kschedctl.sources.yaml_lists import read_lists
+from kschedctl.sources.parsing import document
+from kschedctl.sources.parsing.yaml import read_yaml
+from kschedctl.sources.parsing.yaml_block import BlockReader
+from kschedctl.sources.parsing.yaml_lists import read_lists
 
 HEAD = "apiVersion: v1\nitems:\n"
 TAIL = 'kind: List\nmetadata:\n  resourceVersion: ""\n'

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.sources.yaml_scalars import key_text, resolve, resolve_tagged
+from kschedctl.sources.parsing.yaml_scalars import key_text, resolve, resolve_tagged
 
 
 @pytest.mark.parametrize(

@@ -27,10 +27,10 @@ from kschedctl.diagnosis.causes.steps.edits import (
     Reference,
 )
 from kschedctl.errors import Place
-from kschedctl.objects.json_patch import apply_patch
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import ObjectMeta, TopLevel
+from kschedctl.objects.patches.json_patch import apply_patch
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.shared.fixes.blocked_pods import CandidateFinder
 from kschedctl.operations.shared.fixes.pod_questions import fixes_for_one_cycle

@@ -3,8 +3,8 @@
 import copy
 import json
 
-from kschedctl.objects.strategic_merge import strategic_merge
-from kschedctl.sources.kept_annotations import LAST_APPLIED
+from kschedctl.objects.patches.strategic_merge import strategic_merge
+from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
 from tests.support.cases import annotated, labeled
 
 HELM_RELEASE = {"meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "shop"}

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from kschedctl import Cluster
 from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, LEASES, NAMED_KINDS
 from kschedctl.objects.references import ObjectNames
-from kschedctl.sources import missing_kinds
-from kschedctl.sources.snapshot import Header
+from kschedctl.sources.snapshots import missing_kinds
+from kschedctl.sources.snapshots.snapshot import Header
 
 OPTIONAL_KINDS = [
     *(kind for kind in KINDS if kind.kind not in ("Node", "Pod")),

@@ -5,7 +5,7 @@ from pathlib import Path
 import yaml
 
 from kschedctl.control_plane.autoscaling.instance_types.model import INSTANCE_TYPE
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, INITIALIZED, NODE_POOL, REGISTERED
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE, INITIALIZED, NODE_POOL, REGISTERED
 from tests.support import manifests as m
 from tests.support.mutated_workloads import container, deployment, manifest, running
 from tests.support.whatif import node

@@ -18,7 +18,7 @@ from kschedctl.control_plane.scheduler.cycle.decision import Decision
 from kschedctl.control_plane.scheduler.framework.runtime import Framework
 from kschedctl.control_plane.scheduler.framework.status import Code, Status
 from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.objects.go_sort import go_sort
+from kschedctl.objects.go.sort import go_sort
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
 
 

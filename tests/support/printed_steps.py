@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from itertools import dropwhile, takewhile
 from pathlib import Path
 
-from kschedctl.objects.json_patch import apply_patch, value_at
+from kschedctl.objects.patches.json_patch import apply_patch, value_at
 
 _LOCATION = re.compile(r"(?P<file>\S+):(?P<first>\d+)(?:-(?P<last>\d+))?(?:, .*)?")
 _COMMAND_STARTS = ("kubectl ", "kschedctl ", "printf ", "saved=", "revision=")

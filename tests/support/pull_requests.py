@@ -6,7 +6,7 @@ import yaml
 
 import kschedctl
 from kschedctl.operations.simulate.api import SimulationQuestion, simulate_without_report
-from kschedctl.sources.list_writer import save_list
+from kschedctl.sources.snapshots.list_writer import save_list
 from kschedctl.whatif.manifests import load_manifests
 from tests.support import manifests as m
 

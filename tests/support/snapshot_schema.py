@@ -9,7 +9,7 @@ import msgspec
 from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.usage import PodUsage
-from kschedctl.sources.snapshot import API_VERSION, KIND, Header, PodRow
+from kschedctl.sources.snapshots.snapshot import API_VERSION, KIND, Header, PodRow
 
 _REF = "#/$defs/{name}"
 

@@ -5,7 +5,7 @@ import pytest
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import change_entry, parse_entry
 from kschedctl.whatif.changes.change_parsers import MAX_ADDED_NODES, MAX_REPLICAS

@@ -3,13 +3,13 @@ import re
 import pytest
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.patches.merge_patch import merge_patch
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.daemon_set import DaemonSetController
 from kschedctl.simulation.modes import FailMode, RolloutMode
-from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import (
     AddNode,
     Cordon,

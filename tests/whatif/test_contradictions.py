@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.simulation.records import Records
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.whatif.contradictions import Contradictions
 from tests.support import manifests as m
 from tests.support import recorded_states as s

@@ -15,8 +15,8 @@ from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.control_plane.workloads import limits
 from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
 from kschedctl.simulation.modes import EffectsModel
+from kschedctl.simulation.pods.tracked_pod import pod_count
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.changes import AddNode, Cordon, Scale
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.support.builders import node, profile

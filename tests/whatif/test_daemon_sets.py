@@ -4,7 +4,7 @@ import pytest
 
 from kschedctl.objects.node import Taint
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, LabelNodes, Patch, TaintNodes
 from kschedctl.whatif.simulate import SimulationResult
 from tests.support.whatif import Data, controlled, node, placements, pod, remaining_old_pods, run, workload

@@ -8,8 +8,8 @@ import yaml
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.errors import UsageError
 from kschedctl.simulation.controllers.node_drainer import DrainAction
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.sources.load import load
 from kschedctl.whatif.changes.changes import AddNode, Scale
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain

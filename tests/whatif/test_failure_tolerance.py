@@ -4,7 +4,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.observer import SilentObserver
 from kschedctl.parallel import Workers
-from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.simulate import SimulationResult, settled_session

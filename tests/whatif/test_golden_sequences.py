@@ -13,9 +13,9 @@ from kschedctl.control_plane.scheduler.framework.configuration import load_confi
 from kschedctl.control_plane.scheduler.framework.versions import feature_gates
 from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.control_plane.workloads import workload_key
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from tests.support.whatif import without_controllers
 
 FOLDER = Path(kschedctl.conformance.__file__).parent / "golden"

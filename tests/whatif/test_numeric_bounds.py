@@ -8,7 +8,7 @@ import pytest
 
 from kschedctl.errors import InputError, InputErrors
 from kschedctl.simulation.scheduler.arrivals import load_arrivals
-from kschedctl.sources.schema_messages import violations
+from kschedctl.sources.parsing.schema_messages import violations
 from kschedctl.whatif.node_planning.node_type_catalog import load_catalog
 
 SCHEMAS = sorted(

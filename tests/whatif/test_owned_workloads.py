@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Delete, Scale
 from tests.support.whatif import (
     Data,

@@ -16,8 +16,8 @@ from kschedctl.control_plane.scheduler.cycle.options import Sampling, Scheduling
 from kschedctl.control_plane.scheduler.framework.versions import get_version
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.load import load
 from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.simulate import SimulationSpec, simulate

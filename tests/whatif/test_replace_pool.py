@@ -12,7 +12,7 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.products.node_types import RESERVATIONS
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import change_entry, parse_entry
 from kschedctl.whatif.changes.change_text import parse_change

@@ -8,8 +8,8 @@ import pytest
 
 from kschedctl.control_plane.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ShutdownMode
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.state.api_state import ShutdownMode
 from kschedctl.sources.load import load
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.support.builders import node, pod, session

@@ -2,7 +2,7 @@ import pytest
 
 from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from tests.support.whatif import controlled, node, nodes_of, owned_replica_set, placements, pod, replica, run, workload
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.controllers.rollout import RolloutResult
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.rollout_spread import spreads_after_rollout, violated_spreads
 from tests.support.builders import HOST, enter, node, pod, session
 

@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.errors import UsageError
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.targets import find_nodes, find_object
 from tests.support.whatif import node, objects, pod
 

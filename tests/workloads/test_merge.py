@@ -6,11 +6,11 @@ import pytest
 
 from kschedctl import Cluster
 from kschedctl.control_plane.workloads.merge.stored_object import stored_object
-from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.manifest_spec import without_manifest
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.operations.shared.inputs.manifests import read_manifests
-from kschedctl.sources.charts import HelmRun, RenderedChart
-from kschedctl.sources.field_managers import ownership_of
+from kschedctl.sources.applied.field_managers import ownership_of
+from kschedctl.sources.manifests.charts import HelmRun, RenderedChart
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.applied_objects import deployed, edited, in_container, in_pod, marked, scaled

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.phrases import nodes_phrase
+from kschedctl.objects.text.phrases import nodes_phrase
 from kschedctl.reports.layout.document import EVENT_LABEL, FactList, Headline, ReportDocument
 from kschedctl.reports.layout.node_names import NamedNode, count_by_pool_or_zone, shared_suffix
 from kschedctl.reports.layout.output_media import OutputMedium

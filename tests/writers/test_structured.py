@@ -7,7 +7,7 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import ReportObject
+from kschedctl.objects.reporting.report_object import ReportObject
 from kschedctl.reports.model import API_VERSION
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.structured import json_pieces, yaml_pieces

@@ -8,7 +8,7 @@ from kschedctl.control_plane.admission.rejection import RuleViolation
 from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod, PodSpec, PodStatus
-from kschedctl.objects.pod_requests import RESIZE_EVALUATED, RESIZE_EVALUATED_REASON, RESIZE_PENDING
+from kschedctl.objects.pods.pod_requests import RESIZE_EVALUATED, RESIZE_EVALUATED_REASON, RESIZE_PENDING
 
 
 class MutationNote(Struct, frozen=True):

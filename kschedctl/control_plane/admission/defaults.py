@@ -16,7 +16,7 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import RawQuantity, ResourceList
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import (
+from kschedctl.objects.pods.pod_requests import (
     CPU,
     HUGEPAGES_PREFIX,
     MEMORY,

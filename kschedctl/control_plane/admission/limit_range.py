@@ -17,10 +17,10 @@ from kschedctl.control_plane.admission.rejection import FieldProblem, LimitBreac
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import ResourceList
+from kschedctl.objects.patches.json_patch import pointer
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import (
+from kschedctl.objects.pods.pod_requests import (
     Resources,
     container_limits,
     container_requests,
@@ -28,7 +28,7 @@ from kschedctl.objects.pod_requests import (
     parse_quantities,
 )
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.objects.storage import PersistentVolumeClaim
 
 

@@ -12,7 +12,7 @@ from typing import Final
 
 from kschedctl.control_plane.admission.rejection import FieldProblem, LimitBreach
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 
 _AMOUNT: Final = r"\d+(?:\.\d+)?\w*"
 _QUANTITY: Final = re.compile(r"\d{1,18}(?:\.\d{1,9})?(?:[KMGT]i|[mkMGT])?")

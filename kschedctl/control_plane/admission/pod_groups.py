@@ -13,8 +13,8 @@ from kschedctl.control_plane.admission.context import AdmissionContext
 from kschedctl.control_plane.admission.priority import DEFAULT_PREEMPTION_POLICY
 from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.phrases import missing_object_hint
 from kschedctl.objects.pod_groups import CompositePodGroup, GroupSpec, PodGroup, Workload
+from kschedctl.objects.text.phrases import missing_object_hint
 
 Spec = TypeVar("Spec", bound=GroupSpec)
 

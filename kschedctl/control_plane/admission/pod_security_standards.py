@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from kschedctl.control_plane.admission.sysctls import safe_sysctls
 from kschedctl.control_plane.admission.validation.field import Field
-from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.go.semantics import quote
 
 ENFORCE_LABEL: Final = "pod-security.kubernetes.io/enforce"
 VERSION_LABEL: Final = "pod-security.kubernetes.io/enforce-version"

@@ -12,10 +12,10 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.defaults import default_pod_spec
-from kschedctl.objects.field_digests import value_count
+from kschedctl.objects.digests.field_digests import value_count
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import parse_quantities
+from kschedctl.objects.pods.pod_requests import parse_quantities
 
 
 def changed_pod_fields(old: PodSpec, new: PodSpec, *, is_complete: bool) -> Iterator[str]:
@@ -49,7 +49,7 @@ def changed_digests(old: Mapping[str, str], new: Mapping[str, str], *, is_comple
 
 def _stored_fields(spec: PodSpec) -> Any:
     """Return what a snapshot keeps. Older ones lack the ServiceAccount and local volumes."""
-    from kschedctl.sources.reduction import reduce_object
+    from kschedctl.sources.stored_forms.reduction import reduce_object
 
     spec = reduce_object(Pod(spec=without_manifest(spec))).spec
     volumes = tuple(volume for volume in spec.volumes if volume.has_source and volume.ephemeral is None)

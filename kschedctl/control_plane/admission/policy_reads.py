@@ -17,7 +17,7 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
-from kschedctl.sources.field_types import field_types
+from kschedctl.sources.parsing.field_types import field_types
 
 _REDUCED_FIELDS: Final[Mapping[type, str]] = {
     ObjectMeta: "annotations",

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from kschedctl.control_plane.admission.context import AdmissionContext
 from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.phrases import missing_object_hint
 from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.text.phrases import missing_object_hint
 
 DEFAULT_PREEMPTION_POLICY = "PreemptLowerPriority"
 

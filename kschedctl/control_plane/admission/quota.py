@@ -12,7 +12,7 @@ from msgspec import Struct
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import (
+from kschedctl.objects.pods.pod_requests import (
     HUGEPAGES_PREFIX,
     container_limits,
     container_totals,
@@ -22,7 +22,7 @@ from kschedctl.objects.pod_requests import (
     to_resource_units,
 )
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.units import format_resource_amount
 
 STORED_PODS: Final = "count/pods"
 """Unlike `pods`, this entry counts pods that have finished or are stuck terminating."""

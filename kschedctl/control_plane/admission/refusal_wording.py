@@ -13,8 +13,8 @@ from kschedctl.control_plane.admission.pod_security_standards import ENFORCE_LAB
 from kschedctl.control_plane.admission.quota import QuotaShortage
 from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.units import format_quantity
-from kschedctl.objects.wording import Wording, describe_command, quotation
+from kschedctl.objects.reporting.wording import Wording, describe_command, quotation
+from kschedctl.objects.text.units import format_quantity
 
 _NAME: Final = r"[\w.-]{1,253}"
 _CERTIFICATE_ERROR: Final = "x509:"

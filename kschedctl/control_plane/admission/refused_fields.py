@@ -12,11 +12,11 @@ from typing import Final
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.patches.json_patch import pointer
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 
 WORKLOAD_FIELDS: Final = ("/spec/replicas", "/spec/strategy", "/spec/volumeClaimTemplates")
 _QUOTA_MESSAGE: Final = re.compile(r"(?:exceeded|failed) quota: ([\w.-]{1,253})(, requested: |: must specify )")

@@ -9,9 +9,9 @@ from msgspec import Struct
 from msgspec.structs import asdict
 
 from kschedctl.control_plane.admission.refused_fields import field_tokens
-from kschedctl.objects.json_patch import Operation, add_op, pointer, remove_op, replace_op
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.patches.json_patch import Operation, add_op, pointer, remove_op, replace_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.report_object import Setting
 
 RequiredValues = tuple[tuple[str, str | bool | int | tuple[str, ...]], ...]
 """JSON Pointers into a pod, each with a value."""

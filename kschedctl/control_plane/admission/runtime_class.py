@@ -8,9 +8,9 @@ from kschedctl.control_plane.admission.context import AdmissionContext
 from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.control_plane.admission.tolerations import merge_tolerations
 from kschedctl.objects.core import RuntimeClass
-from kschedctl.objects.phrases import missing_object_hint
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import parse_quantities
+from kschedctl.objects.pods.pod_requests import parse_quantities
+from kschedctl.objects.text.phrases import missing_object_hint
 
 OVERHEAD_WITHOUT_CLASS = "Pod Overhead set without corresponding RuntimeClass defined Overhead"
 _PATH = "spec.runtimeClassName"

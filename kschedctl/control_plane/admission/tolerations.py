@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import is_extended_resource
+from kschedctl.objects.pods.pod_requests import is_extended_resource
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 
 _DEFAULT_TOLERATION_SECONDS = 300

@@ -20,7 +20,7 @@ from kschedctl.control_plane.admission.validation.field import Field, Problems
 from kschedctl.control_plane.admission.validation.value_types import without_unknown_fields
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.field_digests import (
+from kschedctl.objects.digests.field_digests import (
     APP_ARMOR,
     APPLIED_FIELDS,
     APPLIED_VALUES,
@@ -33,7 +33,7 @@ from kschedctl.objects.field_digests import (
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import parse_quantities
+from kschedctl.objects.pods.pod_requests import parse_quantities
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.well_known import ARCH, BETA_REGION, BETA_ZONE, OS, REGION, ZONE
@@ -102,7 +102,7 @@ def update_problems(
         applied_count = value_count((old_object.metadata.kschedctl_digests or {}).get(APPLIED_VALUES, ""))
         spec = new_object.spec
         if release := old_object.metadata.kschedctl_stored_by:
-            from kschedctl.sources.stored_fields import as_stored_by
+            from kschedctl.sources.snapshots.stored_fields import as_stored_by
 
             spec = as_stored_by(release, without_manifest(spec))
         if applied_count:  # an apply removes a request, which then defaults to its limit

@@ -16,8 +16,8 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.control_plane.workloads.workload import pod_template
+from kschedctl.objects.digests.template_digest import CONTAINER_LISTS, compute_digest
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.template_digest import CONTAINER_LISTS, compute_digest
 
 
 def patch_order_doubts(

@@ -18,8 +18,8 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.products.bundles import bundle_kind
 from kschedctl.products.deploy_tools import ARGO_CD, ASSUMED_UPGRADE, HELM
 from kschedctl.products.sync_errors import RENDERED
-from kschedctl.sources.provenance import ManifestDocument, SkippedObject
-from kschedctl.sources.snapshot import ServedKinds
+from kschedctl.sources.parsing.provenance import ManifestDocument, SkippedObject
+from kschedctl.sources.snapshots.snapshot import ServedKinds
 
 
 class Absence(Enum):

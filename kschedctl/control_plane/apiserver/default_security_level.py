@@ -10,10 +10,10 @@ from kschedctl.control_plane.workloads import Ownership, Workload
 from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.apps import DaemonSet, StatefulSet
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.digests.security_fields import security_template
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.taint_roles import is_control_plane
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.security_fields import security_template
-from kschedctl.objects.taint_roles import is_control_plane
 from kschedctl.products.platforms import NodeSystem, node_system
 
 

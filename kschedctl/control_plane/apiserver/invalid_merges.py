@@ -11,13 +11,13 @@ from kschedctl.control_plane.admission.validation.manifests import manifest_prob
 from kschedctl.control_plane.admission.validation.workloads import workload_problems
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.control_plane.workloads.merge.documents import KeptField, Merge
-from kschedctl.objects.json_patch import apply_patch, remove_op
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.auxiliary_objects import decode_auxiliary
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.objects.patches.json_patch import apply_patch, remove_op
+from kschedctl.sources.parsing.line_map import path_text
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.validation.auxiliary_objects import decode_auxiliary
 
 
 def merge_violations(

@@ -23,10 +23,10 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, ObjectNames, stored_form
 from kschedctl.products.deploy_tools import Option, Phase
 from kschedctl.products.generated_secrets import secret_generator
-from kschedctl.sources.completeness import PARTIAL_INPUT
-from kschedctl.sources.missing_kinds import TOO_MANY, UNAVAILABLE
-from kschedctl.sources.provenance import SkippedObject
-from kschedctl.sources.stored_kinds import unstored_kinds
+from kschedctl.sources.parsing.provenance import SkippedObject
+from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
+from kschedctl.sources.snapshots.missing_kinds import TOO_MANY, UNAVAILABLE
+from kschedctl.sources.snapshots.stored_kinds import unstored_kinds
 
 ABSENT: Final = "{} does not exist"
 PRUNED: Final = "this change deletes {}, which pods still need"

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from kschedctl.products.operator_behavior import OperatorBehavior
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 
 def with_operator_security(

@@ -8,8 +8,8 @@ from typing import Any
 
 from msgspec import Struct
 
-from kschedctl.sources.field_types import ContainerKind, field_types
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.parsing.field_types import ContainerKind, field_types
+from kschedctl.sources.parsing.line_map import FieldPath
 
 
 class PartialDocument(Struct, frozen=True):

@@ -20,12 +20,12 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.field_errors import NOT_FOUND, REQUIRED_VALUE
-from kschedctl.objects.json_patch import pointer, value_at
 from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec, pod_spec_of, with_manifest
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.line_map import FieldPath, path_text
-from kschedctl.sources.typed_decoding import decode
-from kschedctl.sources.variable_sources import LITERAL
+from kschedctl.objects.patches.json_patch import pointer, value_at
+from kschedctl.sources.applied.variable_sources import LITERAL
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.parsing.typed_decoding import decode
 
 _INDEX: Final = re.compile(r"\[\d+\]")
 _HANDLER_OWNERS: Final = ("livenessProbe", "readinessProbe", "startupProbe", "postStart", "preStop")

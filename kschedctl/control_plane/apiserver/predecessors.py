@@ -24,10 +24,10 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.core import LimitRange
-from kschedctl.objects.limit_ranger_annotation import defaulted_resources
 from kschedctl.objects.meta import RawQuantity
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import parse_quantities
+from kschedctl.objects.pods.limit_ranger_annotation import defaulted_resources
+from kschedctl.objects.pods.pod_requests import parse_quantities
 from kschedctl.objects.quantity import parse_quantity
 
 

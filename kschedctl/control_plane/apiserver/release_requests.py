@@ -30,8 +30,8 @@ from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.sources.embedded_template import embedded_template_path, running_pods
-from kschedctl.sources.provenance import SkippedObject
+from kschedctl.sources.operators.embedded_template import embedded_template_path, running_pods
+from kschedctl.sources.parsing.provenance import SkippedObject
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.apiserver.apply_method import ApplyMethods

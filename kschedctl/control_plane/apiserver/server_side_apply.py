@@ -18,8 +18,8 @@ from kschedctl.control_plane.apiserver.apply_method import ApplyMethod
 from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.control_plane.apiserver.state import AdmissionInputs
 from kschedctl.objects.meta import FieldOwnership
-from kschedctl.sources.field_managers import QUANTITY_MAPS, KeyedPath, path_digest, value_digest
-from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.sources.applied.field_managers import QUANTITY_MAPS, KeyedPath, path_digest, value_digest
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
 
 _NAME: Final = ("name",)
 LIST_KEYS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {

@@ -21,13 +21,13 @@ from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.products.platforms import UNDETECTED, Platform
-from kschedctl.sources.snapshot import Header
+from kschedctl.sources.snapshots.snapshot import Header
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.admission.dry_run import DryRunAnswer, ObjectName
     from kschedctl.control_plane.apiserver.request import AdmissionRequest
     from kschedctl.objects.manifest_spec import DryRunPod
-    from kschedctl.sources.full_objects import FullObjects
+    from kschedctl.sources.recorded.full_objects import FullObjects
 
 T = TypeVar("T")
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from kschedctl.control_plane.admission.pod_updates import changed_pod_fields
 from kschedctl.objects.apps import Job
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 
 def describe_template_edit(live: Job, applied: Job, document: Mapping[str, Any], base: Mapping[str, Any]) -> str:

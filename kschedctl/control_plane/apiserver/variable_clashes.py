@@ -15,9 +15,9 @@ from kschedctl.control_plane.admission.rejection import RuleViolation
 from kschedctl.control_plane.apiserver.apply_method import ApplyMethod
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.objects.meta import TopLevel, VariableSource
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.untyped_data import mapping_at
-from kschedctl.sources.variable_sources import LITERAL, Variable, source_names, variables_of
+from kschedctl.sources.applied.variable_sources import LITERAL, Variable, source_names, variables_of
+from kschedctl.sources.parsing.line_map import path_text
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 
 def applied_clashes(

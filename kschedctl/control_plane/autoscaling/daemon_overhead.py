@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups import node_allocatable
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_resource_amount
 
 
 def overhead_shortage(cluster: ClusterState, node: str, requests: Mapping[str, int]) -> str:

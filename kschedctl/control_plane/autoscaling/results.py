@@ -11,7 +11,7 @@ from msgspec import Struct, field
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 
 
 class AutoscalerName(StrEnum):

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
     from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import InstanceTypeFile
     from kschedctl.control_plane.workloads import WorkloadKey
-    from kschedctl.sources.snapshot import Header
+    from kschedctl.sources.snapshots.snapshot import Header
 else:  # help() evaluates field annotations, and the readers are slow to import
     InstanceTypeFile = NodeGroupFile = object
 

@@ -10,8 +10,8 @@ from kschedctl.control_plane.kueue.waiting import FlavorMismatch, FlavorProblem,
 from kschedctl.control_plane.kueue.workload_info import WorkloadInfo
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.kueue import KueueWorkload
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_distinct_amounts, format_resource_amount
 
 
 class QuotaHolder(Struct, frozen=True):

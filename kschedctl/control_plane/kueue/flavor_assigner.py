@@ -21,8 +21,8 @@ from kschedctl.control_plane.kueue.waiting import (
 from kschedctl.control_plane.kueue.workload_info import AssignedPodSet, FlavorResource, PodSetInfo, Usage, WorkloadInfo
 from kschedctl.objects.kueue import ResourceFlavor
 from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.selectors import Requirement, required_node_affinity
-from kschedctl.objects.tolerations import is_tolerated
 
 NO_FIT, NO_CANDIDATES, PREEMPT, RECLAIM, FIT = range(5)
 """How a resource fits in a flavor, from worst to best."""

@@ -10,7 +10,7 @@ from kschedctl.control_plane.kueue.manager import ObjectLister
 from kschedctl.control_plane.kueue.waiting import WaitCode, Waiting
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.go.semantics import parse_int
 from kschedctl.objects.kueue import (
     DEFAULT_QUEUE,
     KUEUE_GROUP,

@@ -11,9 +11,11 @@ from kschedctl.control_plane.kueue.manager import QueueManager
 from kschedctl.control_plane.kueue.waiting import FlavorMismatch, Shortage, WaitCode
 from kschedctl.control_plane.kueue.workload_info import WorkloadInfo
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import to_document, value_at
 from kschedctl.objects.kueue import QUEUE_LABEL, ClusterQueue, LocalQueue, ResourceFlavor
-from kschedctl.objects.mismatch import (
+from kschedctl.objects.patches.json_patch import to_document, value_at
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.reporting.mismatch import (
     REPLICAS,
     Labels,
     Mismatch,
@@ -23,11 +25,9 @@ from kschedctl.objects.mismatch import (
     missing_object,
     total_distance,
 )
-from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.selectors import Requirement
-from kschedctl.objects.similar_names import is_similar
+from kschedctl.objects.text.similar_names import is_similar
 
 
 def wait_mismatches(manager: QueueManager, workload: WorkloadInfo, labels: Setting) -> Iterator[Mismatch]:

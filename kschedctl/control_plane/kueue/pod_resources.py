@@ -14,7 +14,7 @@ from kschedctl.objects.core import LimitRange, RuntimeClass
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import RawQuantity, ResourceList
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
+from kschedctl.objects.pods.pod_requests import pod_requests, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 
 Amounts = dict[str, int]

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
 from kschedctl.objects.containers import Container, ResourceRequirements
+from kschedctl.objects.digests.template_digest import canonical_spec
 from kschedctl.objects.kueue import PRIORITY_CLASS_LABEL, QUEUE_LABEL, is_queued
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.template_digest import canonical_spec
 
 _SHAPE_FIELDS: Final = (
     *("containers", "initContainers", "resources", "resourceClaims", "runtimeClassName"),

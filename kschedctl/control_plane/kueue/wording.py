@@ -10,12 +10,12 @@ from kschedctl.control_plane.kueue.manager import QueueManager
 from kschedctl.control_plane.kueue.waiting import FlavorMismatch, FlavorProblem, Shortage, WaitCode
 from kschedctl.control_plane.kueue.workload_info import WorkloadInfo
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import add_op, split_pointer
-from kschedctl.objects.mismatch import Mismatch
-from kschedctl.objects.phrases import as_sentence, format_names
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.units import format_distinct_amounts
-from kschedctl.objects.wording import Wording, describe_command, quotation
+from kschedctl.objects.patches.json_patch import add_op, split_pointer
+from kschedctl.objects.reporting.mismatch import Mismatch
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.wording import Wording, describe_command, quotation
+from kschedctl.objects.text.phrases import as_sentence, format_names
+from kschedctl.objects.text.units import format_distinct_amounts
 
 _INVALID: Final = ("Kueue rejects its requests, as {detail}", "Correct those requests, and recreate the workload")
 _REASON_AND_ADVICE: Final = {

@@ -17,8 +17,8 @@ from kschedctl.objects.constraints import Affinity, NodeAffinity, Toleration
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.selectors import NODE_NAME_FIELD, matches_required_node_affinity, required_node_affinity
-from kschedctl.objects.tolerations import is_tolerated
 
 GENERATION_ANNOTATION = "deprecated.daemonset.template.generation"
 GENERATION_LABEL = "pod-template-generation"

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 
 from kschedctl.control_plane.workloads.readiness import is_ready
-from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.go.semantics import parse_int
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 

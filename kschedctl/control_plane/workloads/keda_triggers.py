@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from kschedctl.objects.field_digests import trigger_path
+from kschedctl.objects.digests.field_digests import trigger_path
 from kschedctl.objects.workload_autoscalers import (
     AutoscalerMetric,
     CustomMetric,

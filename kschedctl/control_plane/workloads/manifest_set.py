@@ -24,16 +24,16 @@ from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
 from kschedctl.products.deploy_tools import BUNDLE_DEPTH, BUNDLE_OPTIONS, HELM_ACTION
-from kschedctl.sources.charts import HelmRun
-from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.load import LoadedObjects
-from kschedctl.sources.provenance import ManifestDocument, SkippedObject
+from kschedctl.sources.manifests.charts import HelmRun
+from kschedctl.sources.operators.embedded_template import embedded_template_path
+from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.provenance import ManifestDocument, SkippedObject
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.admission.dry_run import DryRunResults
     from kschedctl.control_plane.workloads.merge.documents import Merge
-    from kschedctl.sources.unknown_fields import UnknownField
+    from kschedctl.sources.validation.unknown_fields import UnknownField
 
 REFERENCED_KINDS: Final = ("ServiceAccount", "ConfigMap", "Secret")
 """The kinds that pods need, but of which only the names are simulated."""

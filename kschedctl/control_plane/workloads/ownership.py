@@ -21,7 +21,7 @@ from kschedctl.objects.apps import CronJob, Job, ReplicationController
 from kschedctl.objects.meta import LabelSelector, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector, lenient_selector
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 _SEPARATE_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 

@@ -26,7 +26,7 @@ from kschedctl.objects.kueue import (
 )
 from kschedctl.objects.meta import ObjectMeta, OwnerReference, TopLevel
 from kschedctl.products.queue_integrations import queue_integration
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 W = TypeVar("W", bound=Workload)
 

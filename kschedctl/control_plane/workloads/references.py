@@ -12,8 +12,8 @@ from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names
 
 _MAX_CANDIDATES = 10
 

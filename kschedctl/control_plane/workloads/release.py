@@ -11,7 +11,7 @@ from kschedctl.control_plane.admission.update_validation import update_problem
 from kschedctl.control_plane.workloads.workload import WORKLOAD_TYPES, WorkloadKey, user_facing_key
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.go.semantics import parse_int
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod

@@ -8,8 +8,8 @@ from typing import Literal
 from msgspec import Struct
 
 from kschedctl.control_plane.workloads.workload import WorkloadKey, workload_key
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.proposal import Proposal, ProposedPatch
+from kschedctl.objects.patches.json_patch import add_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS, HorizontalPodAutoscaler, ScaledObject
 from kschedctl.products.scaling_annotations import FORCED_ACTIVATION, PAUSED, PAUSED_SCALE_IN, PAUSED_SCALE_OUT
 

@@ -21,16 +21,16 @@ from kschedctl.objects.apps import (
     ReplicationController,
     StatefulSet,
 )
-from kschedctl.objects.manifest_spec import ManifestPodSpec, without_manifest
-from kschedctl.objects.meta import LabelSelector, ObjectMeta, TimedCondition
-from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
-from kschedctl.objects.template_digest import (
+from kschedctl.objects.digests.template_digest import (
     RESTARTED,
     SIMULATED_RESTART,
     UNKNOWN_DIGEST,
     canonical_spec,
     compute_digest,
 )
+from kschedctl.objects.manifest_spec import ManifestPodSpec, without_manifest
+from kschedctl.objects.meta import LabelSelector, ObjectMeta, TimedCondition
+from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
 
 HASH_LABEL = "pod-template-hash"
 CHANGED_DIGEST = "changed"
@@ -175,7 +175,7 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
 
 def _older_template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpec) -> bool | None:
     """Compare with a template from an older snapshot. What its release did not store may or may not be equal."""
-    from kschedctl.sources.stored_fields import added_after, as_stored_by
+    from kschedctl.sources.snapshots.stored_fields import added_after, as_stored_by
 
     release = old_template.metadata.kschedctl_stored_by
     old_stored, new_stored = (
@@ -234,7 +234,7 @@ def _own_labels(template: PodTemplateSpec) -> dict[str, str]:
 
 def _comparable_template(template: PodTemplateSpec) -> tuple[dict[str, str], object]:
     """Normalize a template for comparison, since live objects have defaults that manifests lack."""
-    from kschedctl.sources.reduction import reduce_object
+    from kschedctl.sources.stored_forms.reduction import reduce_object
 
     spec = default_pod_spec(reduce_object(Pod(spec=without_manifest(template.spec))).spec)
     # The digest covers local storage and the ServiceAccount, which older snapshots lack.

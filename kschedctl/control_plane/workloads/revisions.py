@@ -18,7 +18,7 @@ from kschedctl.control_plane.workloads.stateful_set import REVISION_LABEL, desir
 from kschedctl.control_plane.workloads.stateful_set_update import is_deleted_by_update
 from kschedctl.control_plane.workloads.workload import Workload, WorkloadKey, uses_on_delete_strategy
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
-from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.go.semantics import parse_int
 from kschedctl.objects.pod import Pod, PodSpec
 
 

@@ -8,7 +8,7 @@ from typing import Literal
 from msgspec import Struct
 
 from kschedctl.control_plane.workloads.workload import WorkloadKey
-from kschedctl.objects.json_patch import Operation
+from kschedctl.objects.patches.json_patch import Operation
 
 RemarkReason = Literal["unmatched", "other-cluster", "no-recommendation", "duplicate", "not-patchable", "stale"]
 

@@ -20,17 +20,17 @@ from kschedctl.control_plane.workloads.workload import (
 )
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, ResourceQuota
-from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import parse_quantities
+from kschedctl.objects.pods.pod_requests import parse_quantities
 from kschedctl.objects.references import required_references
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.sources.embedded_template import EmbeddedTemplate, OperatorPods
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate, OperatorPods
 from kschedctl.sources.operators.indirect_owners import indirect_owners
 from kschedctl.sources.operators.templates import REQUIRED_AFFINITY_FIELD, claim_volume
-from kschedctl.sources.typed_decoding import decode
-from kschedctl.sources.untyped_data import mapping_at, scalars_in, value_at
+from kschedctl.sources.parsing.typed_decoding import decode
+from kschedctl.sources.parsing.untyped_data import mapping_at, scalars_in, value_at
 
 _BUILT_IN_OWNERS = frozenset(kind.__name__ for kind in WORKLOAD_TYPES)
 

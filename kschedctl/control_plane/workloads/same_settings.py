@@ -25,12 +25,12 @@ from kschedctl.objects.core import (
     PriorityClass,
     ResourceQuota,
 )
+from kschedctl.objects.digests.template_digest import normalized
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.storage import CsiDriver, PersistentVolumeClaim, StorageClass
-from kschedctl.objects.template_digest import normalized
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
-from kschedctl.sources.kept_annotations import NODE_SELECTOR_ANNOTATIONS
+from kschedctl.sources.applied.kept_annotations import NODE_SELECTOR_ANNOTATIONS
 
 _NOT_SETTINGS: Final = ("api_version", "kind", "metadata", "status")
 _ANNOTATIONS: Final = (DEFAULT_CLASS_ANNOTATION, *NODE_SELECTOR_ANNOTATIONS)

@@ -12,7 +12,7 @@ from kschedctl.control_plane.workloads.names import template_hash
 from kschedctl.control_plane.workloads.pod_template import pod_from_template
 from kschedctl.control_plane.workloads.workload import Expansion, Workload, replica_count
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.go.semantics import parse_int
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_volumes import PersistentVolumeClaimVolumeSource, Volume

@@ -12,7 +12,7 @@ from kschedctl.control_plane.workloads.custom_metrics import (
     shows_all_metrics,
 )
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import CPU, pod_requests
+from kschedctl.objects.pods.pod_requests import CPU, pod_requests
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.workload_autoscalers import (
     AutoscalerMetric,

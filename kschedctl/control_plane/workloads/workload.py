@@ -11,11 +11,11 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group, object_key
 from kschedctl.objects.meta import OwnerReference, TopLevel
+from kschedctl.objects.patches.json_patch import pointer
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 
 Workload = Deployment | ReplicaSet | StatefulSet | DaemonSet | Job | CronJob | ReplicationController
 ReplicatedWorkload = Deployment | ReplicaSet | StatefulSet | ReplicationController

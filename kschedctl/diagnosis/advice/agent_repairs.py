@@ -10,7 +10,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.advice.best_effort import candidate_errors
 from kschedctl.diagnosis.advice.trials import trial_options
 from kschedctl.diagnosis.causes.steps.edits import Reference
-from kschedctl.objects.json_patch import Operation
+from kschedctl.objects.patches.json_patch import Operation
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.simulate import SimulationSpec, simulate

@@ -36,7 +36,7 @@ from kschedctl.diagnosis.causes.steps.edits import ObjectPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.diagnosis.causes.volumes.attach_limit_fixes import attach_limit_fixes
 from kschedctl.diagnosis.causes.volumes.pvc_fixes import pvc_fixes
-from kschedctl.objects.json_patch import check_path
+from kschedctl.objects.patches.json_patch import check_path
 
 _FixGenerator = Callable[[FixContext, Ints], Iterator[CandidateSteps]]
 

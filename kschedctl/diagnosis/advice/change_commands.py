@@ -20,7 +20,10 @@ from kschedctl.diagnosis.advice.patch_commands import patch_command
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.json_patch import (
+from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.kinds import is_upstream_group
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import (
     Operation,
     apply_patch,
     pointer,
@@ -28,10 +31,7 @@ from kschedctl.objects.json_patch import (
     to_document,
     value_at,
 )
-from kschedctl.objects.kind_names import find_kind
-from kschedctl.objects.kinds import is_upstream_group
-from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.patch_preconditions import with_preconditions
+from kschedctl.objects.patches.patch_preconditions import with_preconditions
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.simulation.store import Store

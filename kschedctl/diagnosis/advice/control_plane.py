@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.diagnosis.advice.definitions import required_object
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES, is_control_plane
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, is_control_plane
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.own_nodes import node_demands, spared_control_plane

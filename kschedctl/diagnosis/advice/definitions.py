@@ -21,21 +21,21 @@ from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.diagnosis.advice.fix_admission import FixAdmission
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import (
+from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import (
     Operation,
     add_op,
     apply_patch,
     remove_op,
     value_at,
 )
-from kschedctl.objects.kind_names import find_kind
-from kschedctl.objects.loss import ChangeLoss
-from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.loss import ChangeLoss
 from kschedctl.simulation.store import Store
-from kschedctl.sources.content import CHART_PREFIX, KUSTOMIZE_PREFIX
-from kschedctl.sources.provenance import ManifestDocument
+from kschedctl.sources.files.content import CHART_PREFIX, KUSTOMIZE_PREFIX
+from kschedctl.sources.parsing.provenance import ManifestDocument
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, EvictPod, LabelNodes, Scale, TaintNodes
 from kschedctl.whatif.changes.immutable_patches import with_recreation
 from kschedctl.whatif.changes.known_fields import known_document

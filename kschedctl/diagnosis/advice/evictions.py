@@ -18,9 +18,9 @@ from kschedctl.diagnosis.causes.steps.candidate_fix import Verification
 from kschedctl.diagnosis.causes.steps.kinds import Risk
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
-from kschedctl.simulation.replacement import running_pod
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, is_healthy
+from kschedctl.simulation.pods.replacement import running_pod
+from kschedctl.simulation.state.api_state import ApiState
 
 _MAX_MOVES = 2
 _DO_NOT_EVICT_ANNOTATIONS = {

@@ -20,14 +20,14 @@ from kschedctl.diagnosis.causes.steps.description import highest_risk
 from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, fix_key
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Risk, Trait
 from kschedctl.diagnosis.causes.steps.step import Steps, changes_of
-from kschedctl.objects.loss import LossKind
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.loss import LossKind
+from kschedctl.objects.reporting.wording import Wording
 
 if TYPE_CHECKING:
     from kschedctl.diagnosis.advice.definitions import Definitions
     from kschedctl.diagnosis.advice.patch_target import PatchTarget
     from kschedctl.diagnosis.causes.steps.candidate import CandidateSteps
-    from kschedctl.objects.proposal import Proposal
+    from kschedctl.objects.reporting.proposal import Proposal
     from kschedctl.whatif.changes.changes import Change
 
 _HARM_BY_LOSS: Final = {

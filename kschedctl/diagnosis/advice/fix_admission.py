@@ -23,8 +23,8 @@ from kschedctl.objects.kinds import KIND_BY_TYPE, object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete
 from kschedctl.whatif.changes.decoding import InvalidWriteError
@@ -33,7 +33,7 @@ from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.writes import write_request
 
 if TYPE_CHECKING:
-    from kschedctl.sources.custom_workloads import PodTemplates
+    from kschedctl.sources.operators.custom_workloads import PodTemplates
 
 
 class FixAdmission:

@@ -39,8 +39,8 @@ from kschedctl.diagnosis.causes.steps.costs import COSTS
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.group_cycle import pending_members
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.single_pods.group_cycle import pending_members
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 
 _FIXABLE_OUTCOMES: Final = (GroupOutcome.UNSCHEDULABLE.value, GroupOutcome.GATED.value)

@@ -17,11 +17,11 @@ from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.gangs.decision import GroupOutcome
 from kschedctl.diagnosis.advice.verifier import FixVerifier
 from kschedctl.diagnosis.causes.steps.candidate_fix import Verification
-from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.manifest_spec import with_dry_run_of
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.single_pods.new_pods import NewPods
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 
 _SCHEDULED_OUTCOMES: Final = (GroupOutcome.SCHEDULED.value, GroupOutcome.WAITING.value)

@@ -34,20 +34,20 @@ from kschedctl.diagnosis.causes.steps.kinds import RESERVED_NODES, FixKind, Harm
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.kind_names import find_kind
-from kschedctl.objects.loss import ChangeLoss, LossKind
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import join_sentences
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.node_pools import node_pool
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.pods.tolerations import is_tolerated
+from kschedctl.objects.reporting.loss import ChangeLoss, LossKind
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.objects.well_known import ARCH
-from kschedctl.simulation.losses import running_pods
-from kschedctl.simulation.nodes import lasting_taints
+from kschedctl.simulation.nodes.lifecycle import lasting_taints
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.state.losses import running_pods
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.object_changes import AddObject
 from kschedctl.whatif.simulate import SimulationResult

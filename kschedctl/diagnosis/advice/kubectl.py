@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.volumes.static_binding import retain_command
-from kschedctl.objects.json_patch import Operation
+from kschedctl.objects.patches.json_patch import Operation
 
 _NODE_COMMAND: Final = re.compile(
     r"kubectl (?P<verb>(?:un)?cordon|(?:label|taint) nodes?) (?P<node>[\w.-]+)(?P<arguments>| .*)"

@@ -8,7 +8,7 @@ from typing import Final
 from kschedctl.diagnosis.advice.definitions import Definitions, change_target
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, changes_of
-from kschedctl.objects.loss import ChangeLoss
+from kschedctl.objects.reporting.loss import ChangeLoss
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.losses import losses_of_changes
 from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes, reference_key, with_patches

@@ -9,7 +9,7 @@ from kschedctl.diagnosis.causes.base import BlockCause
 from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.steps.suspect import SuspectField
 from kschedctl.diagnosis.causes.suspects.field_differences import parse_amount
-from kschedctl.objects.json_patch import split_pointer
+from kschedctl.objects.patches.json_patch import split_pointer
 
 _COUNTS: Final = ("replicas", "replicacount", "parallelism", "completions")
 _RESOURCE_HOLDERS: Final = ("containers", "initContainers", "resources", "requests", "limits")

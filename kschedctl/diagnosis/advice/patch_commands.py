@@ -16,10 +16,10 @@ from typing import Any, Final
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.diagnosis.advice import kubectl
 from kschedctl.diagnosis.causes.steps.edits import Reference
-from kschedctl.objects.json_patch import Operation, apply_patch, pointer, split_pointer, value_at
-from kschedctl.objects.merge_patch import merge_patch
-from kschedctl.objects.patch_preconditions import overwrites_list, with_preconditions
-from kschedctl.objects.strategic_merge import StrategicMergeError, merge_key, strategic_merge
+from kschedctl.objects.patches.json_patch import Operation, apply_patch, pointer, split_pointer, value_at
+from kschedctl.objects.patches.merge_patch import merge_patch
+from kschedctl.objects.patches.patch_preconditions import overwrites_list, with_preconditions
+from kschedctl.objects.patches.strategic_merge import StrategicMergeError, merge_key, strategic_merge
 
 _SCALABLE_KINDS: Final = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet")
 _KINDS_WITH_MUTABLE_TEMPLATE: Final = (*_SCALABLE_KINDS, "DaemonSet", "CronJob")

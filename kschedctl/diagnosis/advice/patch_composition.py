@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.diagnosis.causes.steps.edits import ControllerEffect, Edit, ObjectPatch, PodPatch, Reference
-from kschedctl.objects.json_patch import Operation, apply_operation, merge_add, removed_index
+from kschedctl.objects.patches.json_patch import Operation, apply_operation, merge_add, removed_index
 
 DocumentGetter = Callable[[Reference | None], Any]
 """Returns a mutable JSON copy of an object. None stands for the pod."""

@@ -21,10 +21,10 @@ from kschedctl.diagnosis.causes.owners import deployment_source
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of, pod_patches
 from kschedctl.diagnosis.causes.steps.context import as_unbound_pod
 from kschedctl.diagnosis.causes.steps.edits import ControllerEffect, ObjectPatch, Reference
-from kschedctl.objects.json_patch import pointer, to_document
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import pointer, to_document
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
+from kschedctl.sources.operators.embedded_template import embedded_template_path, has_synthesized_template
 from kschedctl.whatif.changes.immutable_patches import is_allowed_pod_update
 
 _CLAIM_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim")

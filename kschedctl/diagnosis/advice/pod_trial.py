@@ -27,7 +27,7 @@ from kschedctl.diagnosis.causes.steps.context import FixContext, as_unbound_pod,
 from kschedctl.diagnosis.causes.steps.costs import COSTS, fix_cost
 from kschedctl.diagnosis.causes.steps.description import highest_risk
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
-from kschedctl.objects.json_patch import to_document
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.session import Session
 

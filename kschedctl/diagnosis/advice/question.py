@@ -35,17 +35,17 @@ from kschedctl.diagnosis.causes.steps.suspect import Suspect
 from kschedctl.diagnosis.causes.suspects.what_changed import WhatChanged
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.reporting.mismatch import Mismatch
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.well_known import ZONE
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.attachments import waiting_for_volumes
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockReason
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
-from kschedctl.sources.custom_workloads import PodTemplates
+from kschedctl.simulation.volumes.attachments import waiting_for_volumes
+from kschedctl.sources.operators.custom_workloads import PodTemplates
 from kschedctl.whatif.changes.autoscaler_changes import with_autoscaler_changes
 from kschedctl.whatif.changes.changes import Change, FailDomain
 from kschedctl.whatif.changes.object_changes import cluster_changes, with_patches

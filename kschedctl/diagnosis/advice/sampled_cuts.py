@@ -14,8 +14,8 @@ from kschedctl.diagnosis.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import MEMORY
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.pods.pod_requests import MEMORY
+from kschedctl.objects.text.units import format_distinct_amounts
 from kschedctl.objects.usage import SAMPLED_RESOURCES, sampled_at
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change

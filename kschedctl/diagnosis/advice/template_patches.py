@@ -13,7 +13,7 @@ from typing import Any
 
 from kschedctl.control_plane.workloads import Workload
 from kschedctl.control_plane.workloads.workload import pod_template
-from kschedctl.objects.json_patch import (
+from kschedctl.objects.patches.json_patch import (
     Operation,
     add_with_parents,
     apply_operation,

@@ -29,18 +29,18 @@ from kschedctl.diagnosis.causes.steps.edits import (
     Reference,
 )
 from kschedctl.errors import UnsupportedError
-from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ShutdownMode
-from kschedctl.simulation.new_pods import NewPods
-from kschedctl.simulation.replacement import running_pod
-from kschedctl.simulation.scheduling_cycle import run_cycle
+from kschedctl.simulation.pods.replacement import running_pod
+from kschedctl.simulation.pods.tracked_pod import Deletion, PodOrigin
+from kschedctl.simulation.scheduler.scheduling_cycle import run_cycle
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import Deletion, PodOrigin
+from kschedctl.simulation.single_pods.new_pods import NewPods
+from kschedctl.simulation.state.api_state import ShutdownMode
 
 
 class _EvictedPod(NamedTuple):

@@ -33,12 +33,12 @@ from kschedctl.diagnosis.causes.steps.edits import (
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import CronJob, DaemonSet, Job, StatefulSet
-from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, join_sentences, plural
+from kschedctl.objects.patches.json_patch import Operation, add_op, apply_patch, to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.text.phrases import format_names, join_sentences, plural
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.whatif.changes.changes import Change, Cordon, Delete, EvictPod, LabelNodes, TaintNodes
 from kschedctl.whatif.changes.immutable_patches import is_recreated_by, with_recreation

@@ -33,9 +33,9 @@ from kschedctl.diagnosis.causes.steps.edits import ObjectPatch
 from kschedctl.diagnosis.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import Deployment, Job
-from kschedctl.objects.pod_requests import host_ports
-from kschedctl.simulation.losses import running_pods
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.objects.pods.pod_requests import host_ports
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
+from kschedctl.simulation.state.losses import running_pods
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
 from kschedctl.whatif.changes.object_changes import manifest_index
 from kschedctl.whatif.simulate import SimulationResult

@@ -23,13 +23,13 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import Operation, pointer
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.mismatch import Mismatch, mismatch_settings
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.patches.json_patch import Operation, pointer
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.mismatch import Mismatch, mismatch_settings
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.room import lacking_room
 

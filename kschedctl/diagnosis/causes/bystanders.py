@@ -18,12 +18,12 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCod
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.diagnosis.causes.managed_labels import is_maintenance_taint
 from kschedctl.diagnosis.causes.reasons import ReasonGroup, rejected_nodes
-from kschedctl.objects.mismatch import Distance, compare_taints, field_of
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.taint_roles import is_control_plane, is_system_taint
-from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.simulation.node_edits import has_simulated_cordon
-from kschedctl.simulation.records import loaded_records
+from kschedctl.objects.nodes.taint_roles import is_control_plane, is_system_taint
+from kschedctl.objects.pods.tolerations import is_tolerated
+from kschedctl.objects.reporting.mismatch import Distance, compare_taints, field_of
+from kschedctl.simulation.nodes.node_edits import has_simulated_cordon
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import NodeDemands, is_system_node, node_demands, spared_control_plane
 

@@ -37,15 +37,15 @@ from kschedctl.diagnosis.causes.reasons import Narrowing, narrow, narrow_to_pinn
 from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.diagnosis.causes.steps.candidate import LastResort
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import pointer, pointer_tokens
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import pointer, pointer_tokens
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.objects.selectors import EVERYTHING
-from kschedctl.simulation.added_nodes import AddedNode
-from kschedctl.simulation.node_edits import has_simulated_cordon
-from kschedctl.simulation.records import Record, loaded_records
+from kschedctl.simulation.nodes.node_edits import has_simulated_cordon
+from kschedctl.simulation.recorded.records import Record, loaded_records
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.added_nodes import AddedNode
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import NodeDemands, node_demands
 from kschedctl.whatif.own_pools import OwnPools, own_pools

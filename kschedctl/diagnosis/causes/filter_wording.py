@@ -14,10 +14,10 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCod
 from kschedctl.diagnosis.causes.hint_parts import HintAction, HintPart
 from kschedctl.diagnosis.causes.naming import NamedNodes, domain_noun, title
 from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.report_object import NamedObject
-from kschedctl.objects.taint_roles import is_status_taint
-from kschedctl.objects.units import format_request
+from kschedctl.objects.nodes.taint_roles import is_status_taint
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_request
 from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 

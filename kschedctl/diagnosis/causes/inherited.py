@@ -21,11 +21,11 @@ from kschedctl.control_plane.workloads.replacement_pods import controller_templa
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, RuntimeClass
-from kschedctl.objects.json_patch import pointer, split_pointer, to_document, value_at
 from kschedctl.objects.kueue import ResourceFlavor
-from kschedctl.objects.mismatch import TOLERATIONS, field_of, missing_object
+from kschedctl.objects.patches.json_patch import pointer, split_pointer, to_document, value_at
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.mismatch import TOLERATIONS, field_of, missing_object
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.simulation.store import Store
 
 

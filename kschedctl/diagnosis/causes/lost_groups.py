@@ -14,15 +14,15 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import autoscaler_objects
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import GroupMatcher
-from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.node_group_members import GroupMatcher
+from kschedctl.objects.nodes.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import ZONE
-from kschedctl.simulation.node_edits import has_simulated_cordon
+from kschedctl.simulation.nodes.node_edits import has_simulated_cordon
+from kschedctl.simulation.recorded.zone_outages import failed_zones, zones_down_in
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.zone_outages import failed_zones, zones_down_in
 from kschedctl.whatif.node_planning.own_node_types import own_node_types, selectable_zones
 
 if TYPE_CHECKING:

@@ -15,9 +15,9 @@ from msgspec import Struct
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names, join_with_or, nodes_phrase, plural
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import format_names, join_with_or, nodes_phrase, plural
 from kschedctl.objects.well_known import DOMAIN_NOUNS, ZONE
 
 _SHORT_KINDS: Final = {"PersistentVolumeClaim": "PVC", "PersistentVolume": "PV", "Pod": "pod", "Node": "node"}

@@ -23,16 +23,16 @@ from kschedctl.control_plane.workloads.revisions import superseding_cron_job, su
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.diagnosis.causes.inherited import FieldSources
 from kschedctl.diagnosis.causes.steps.suspect import value_text
-from kschedctl.objects.json_patch import pointer, pointer_tokens, to_document, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import pointer, pointer_tokens, to_document, value_at
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.simulation.records import loaded_records
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.session import Session
-from kschedctl.sources.embedded_template import embedded_template_path, written_pod_field
-from kschedctl.sources.manifest_edits import without_free_text
+from kschedctl.sources.manifests.manifest_edits import without_free_text
+from kschedctl.sources.operators.embedded_template import embedded_template_path, written_pod_field
 
 _COUNTERPARTS_OF_DEPLOYMENT_FIELDS: Final = {
     "/spec/replicas": {

@@ -20,9 +20,9 @@ from typing import Annotated, Final, NamedTuple
 from msgspec import field
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, Cause, CauseCode
-from kschedctl.objects.pod_requests import is_extended_resource
-from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
+from kschedctl.objects.nodes.taint_roles import is_removal_taint, is_status_taint, is_system_taint
+from kschedctl.objects.pods.pod_requests import is_extended_resource
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES, marks_foreign_node, marks_out_of_service
 
 _NARROWING_ORDER: Final = (

@@ -41,11 +41,11 @@ from kschedctl.diagnosis.causes.reasons import Narrowing, rejected_nodes
 from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.mismatch import Distance
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.taint_roles import is_status_taint
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.nodes.taint_roles import is_status_taint
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.mismatch import Distance
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME
 
 _GENERIC_REQUIREMENT_NAMES: Final[dict[str, str]] = {

@@ -10,9 +10,9 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from kschedctl.diagnosis.causes.naming import kubectl_command
-from kschedctl.objects.json_patch import split_pointer
-from kschedctl.objects.mismatch import Mismatch
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.patches.json_patch import split_pointer
+from kschedctl.objects.reporting.mismatch import Mismatch
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.well_known import REGION, ZONE
 
 _KUBELET_CHECK_BY_RESOURCE: Final = {

@@ -16,9 +16,9 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.suspect import SuspectField
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.report_object import Setting
-from kschedctl.simulation.records import RETRY_GRACE, Records
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.text.phrases import format_names, plural
+from kschedctl.simulation.recorded.records import RETRY_GRACE, Records
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Delete
 

@@ -8,12 +8,12 @@ from datetime import UTC, datetime
 from typing import Final
 
 from kschedctl.diagnosis.findings.wording import title_of
-from kschedctl.objects.phrases import as_sentence
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import QuantityError, parse_quantity
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.recorded_evictions import PastEviction
+from kschedctl.simulation.recorded.evictions import PastEviction
 
 # These match the kubelet's messages, from pkg/kubelet/eviction/helpers.go.
 _LOW_RESOURCE: Final = re.compile(r"The node was low on resource: ([\w-]+)")

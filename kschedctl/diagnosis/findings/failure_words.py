@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.findings.wording import MAX_CLAUSE, pods_of, title_of
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.evidence import bounded
+from kschedctl.sources.recorded.evidence import bounded
 
 if TYPE_CHECKING:
     from kschedctl.diagnosis.findings.finding import Finding

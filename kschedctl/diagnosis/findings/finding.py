@@ -11,9 +11,9 @@ from msgspec import Struct
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.findings.wording import titles_of
 from kschedctl.errors import Place
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.simulation.stages import Stage
 
 ChangeableAnswer = Literal["yes", "no", "both"]

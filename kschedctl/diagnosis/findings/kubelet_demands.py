@@ -15,15 +15,15 @@ from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.control_plane.workloads.stateful_set import REVISION_LABEL
 from kschedctl.control_plane.workloads.workload import is_status_outdated, pod_template
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
-from kschedctl.objects.json_patch import remove_op
+from kschedctl.objects.digests.security_fields import security_template
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.patches.json_patch import remove_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.security_fields import security_template
+from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.kubelet_rejections import KUBELET_REJECTIONS
-from kschedctl.simulation.records import created_after
+from kschedctl.simulation.recorded.records import created_after
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.template_proposals import template_proposals
 

@@ -11,12 +11,12 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.findings.checks.motion import LONG_WAIT, SLOW_POD_STEP, TIME_DECIDES
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.diagnosis.findings.wording import titles_of
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.phrases import as_sentence, duration_phrase, duration_rounded_up
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.units import amount_phrase
-from kschedctl.objects.wording import describe_command
-from kschedctl.simulation.timing import Deadline, Holder, Lack, LateWait
+from kschedctl.objects.patches.json_patch import add_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.wording import describe_command
+from kschedctl.objects.text.phrases import as_sentence, duration_phrase, duration_rounded_up
+from kschedctl.objects.text.units import amount_phrase
+from kschedctl.simulation.state.timing import Deadline, Holder, Lack, LateWait
 
 _NEEDS: Final = {Lack.CAPACITY: "capacity", Lack.QUOTA: "quota", Lack.VOLUME: "volume"}
 

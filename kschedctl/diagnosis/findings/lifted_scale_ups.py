@@ -13,7 +13,7 @@ from kschedctl.objects.well_known import ZONE
 from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
 from kschedctl.products.launch_errors import launch_error_of
 from kschedctl.simulation.controllers.autoscaler_health import is_reconfigured
-from kschedctl.simulation.records import Record
+from kschedctl.simulation.recorded.records import Record
 from kschedctl.simulation.store import Store
 
 _ACCOUNT_LIMITS: Final = ("LimitExceeded", "MaxSpotInstanceCountExceeded")

@@ -21,7 +21,7 @@ from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.diagnosis.findings.finding import CheckDefinition, Finding
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.simulation.session import Session
 
 _MIN_PODS_FOR_NOTE: Final = 5

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.findings.finding import Finding
-from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.text.phrases import as_sentence, plural
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.tracked_pod import TrackedPod
+    from kschedctl.simulation.pods.tracked_pod import TrackedPod
 
 
 def with_pod_cause(finding: Finding, pending: Sequence[TrackedPod]) -> Finding:

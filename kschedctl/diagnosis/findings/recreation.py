@@ -17,11 +17,11 @@ from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.diagnosis.findings.subjects import ClusterInput
 from kschedctl.diagnosis.findings.wording import kubectl_on, option_reference, titles_of
 from kschedctl.objects.apps import Job, StatefulSet
-from kschedctl.objects.phrases import format_names, lower_first
-from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.text.phrases import format_names, lower_first
 from kschedctl.objects.well_known import VERSION_LABELS
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.store import Store
 
 _STATELESS_KINDS: Final = frozenset(kind.__name__ for kind in WORKLOAD_TYPES) - {"StatefulSet"}

@@ -12,8 +12,8 @@ from kschedctl.control_plane.admission.rejection import AdmissionRejection, Limi
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.findings.wording import MAX_CLAUSE, agreeing, pods_of, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import as_sentence, format_names
-from kschedctl.objects.wording import Wording, quotation
+from kschedctl.objects.reporting.wording import Wording, quotation
+from kschedctl.objects.text.phrases import as_sentence, format_names
 
 """In the API server's message, the policy precedes these words, and the message of its author follows them."""
 _NO_MESSAGE: Final = "failed expression: "

@@ -31,7 +31,7 @@ from kschedctl.objects.apps import DaemonSet, ReplicaSet, ReplicationController,
 from kschedctl.objects.core import LimitRange, Namespace, PodDisruptionBudget, PriorityClass, Service
 from kschedctl.objects.dra import DeviceClass, DeviceTaintRule, ResourceClaim, ResourceClaimTemplate, ResourceSlice
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
 
 _CONTROLLERS: Final[Mapping[tuple[str, str], type[TopLevel]]] = {
     ("v1", "ReplicationController"): ReplicationController,

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from kschedctl.control_plane.admission.rejection import FieldEdit
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.admission.validation.resources import MIN_MEMORY_LIMIT
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.products.sidecar_injectors import injector_of
 
 # The grammar of github.com/distribution/reference, with which the kubelet parses image names.

@@ -37,9 +37,9 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
 from kschedctl.objects.storage import StorageClass
 from kschedctl.simulation.handwritten import Omissions
-from kschedctl.simulation.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
-from kschedctl.sources.missing_kinds import NODES_FORBIDDEN, are_nodes_forbidden
-from kschedctl.sources.snapshot import NAMESPACE_ONLY
+from kschedctl.simulation.pods.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
+from kschedctl.sources.snapshots.missing_kinds import NODES_FORBIDDEN, are_nodes_forbidden
+from kschedctl.sources.snapshots.snapshot import NAMESPACE_ONLY
 from kschedctl.whatif.risks.effects import RiskEffect
 
 if TYPE_CHECKING:
@@ -50,12 +50,12 @@ if TYPE_CHECKING:
     from kschedctl.control_plane.workloads import Workload, WorkloadKey
     from kschedctl.diagnosis.advice.fix import Fix
     from kschedctl.objects.meta import TopLevel
-    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.pods.tracked_pod import TrackedPod
     from kschedctl.simulation.session import Session
     from kschedctl.simulation.simulator import Simulator
-    from kschedctl.simulation.tracked_pod import TrackedPod
-    from kschedctl.sources.snapshot import Header
-    from kschedctl.sources.unknown_fields import UnknownField
+    from kschedctl.simulation.state.api_state import ApiState
+    from kschedctl.sources.snapshots.snapshot import Header
+    from kschedctl.sources.validation.unknown_fields import UnknownField
     from kschedctl.whatif.changes.changes import Change
     from kschedctl.whatif.cuts import Cut
     from kschedctl.whatif.disruption.drain import DrainSimulation

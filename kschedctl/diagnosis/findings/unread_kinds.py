@@ -17,13 +17,13 @@ from kschedctl.diagnosis.findings.required_kinds import Effects, Reading, readin
 from kschedctl.objects.core import PriorityClass, RuntimeClass
 from kschedctl.objects.kinds import KINDS, Kind, kind_of
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode
-from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.sources.snapshot import Header
+from kschedctl.sources.snapshots.snapshot import Header
 
 _MAX_NAMES: Final = 3
 WAITING_CODES: Final = (BlockCode.EARLIER_REPLICA, BlockCode.HELM_HOOK, BlockCode.SYNC_WAVE)

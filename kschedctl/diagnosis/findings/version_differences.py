@@ -6,11 +6,11 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec, without_manifest
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.pod import PodSpec
 from kschedctl.products.older_kubernetes import VERSION_DIFFERENCES, VersionDifference
-from kschedctl.sources.untyped_data import scalars_in
+from kschedctl.sources.parsing.untyped_data import scalars_in
 
 
 def differences_in_pod(version: str, spec: PodSpec, *, is_rejected: bool = False) -> list[VersionDifference]:

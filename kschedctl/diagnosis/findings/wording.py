@@ -8,8 +8,8 @@ from collections.abc import Iterable, Sequence, Sized
 from typing import Final
 
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.objects.phrases import as_sentence, join_with_remainder
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence, join_with_remainder
 
 MAX_CLAUSE: Final = 120
 """The length up to which a message fits into a headline."""

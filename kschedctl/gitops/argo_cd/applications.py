@@ -13,7 +13,7 @@ from kschedctl.gitops.failures import RenderError, reading_repository
 from kschedctl.gitops.ignored_fields import doubt_ignored_fields
 from kschedctl.objects.kinds import kind_of
 from kschedctl.products.sync_errors import SyncErrorCode
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 IN_CLUSTER = "https://kubernetes.default.svc"
 MAX_ANNOTATION_BYTES = 256 * 1024

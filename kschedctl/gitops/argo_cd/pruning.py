@@ -12,7 +12,7 @@ from kschedctl.gitops.argo_cd.applications import SYNC_OPTIONS, sync_options_of
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Object, get, has_built_in_kind, key_of, mark, objects_in
 from kschedctl.gitops.flux.references import is_disabled
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 _KEEP: Final = "Prune=false"
 _CONFIRM: Final = "Prune=confirm"

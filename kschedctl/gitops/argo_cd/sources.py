@@ -23,7 +23,7 @@ from kschedctl.gitops.kustomize import build, read_kustomization, selected_compo
 from kschedctl.gitops.repository_files import kustomization_in, read_text
 from kschedctl.products.gitops_fields import SPEC_FIELDS
 from kschedctl.products.sync_errors import SyncErrorCode
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 TOOLS = ("helm", "kustomize", "directory")
 _MANIFEST_SUFFIXES = (".yaml", ".yml", ".json", ".jsonnet")

@@ -11,7 +11,7 @@ from kschedctl.gitops.documents import get, objects_in, parse
 from kschedctl.gitops.helm import stable_apis
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.snapshot import Header, recorded_served_kinds
+from kschedctl.sources.snapshots.snapshot import Header, recorded_served_kinds
 
 _OTHER_STABLE_VERSIONS = (
     *("authentication.k8s.io/v1", "authorization.k8s.io/v1", "certificates.k8s.io/v1", "coordination.k8s.io/v1"),

@@ -33,10 +33,10 @@ from kschedctl.gitops.failures import ProgramTimeoutError, RenderError
 from kschedctl.gitops.helm import template_arguments
 from kschedctl.gitops.options import RenderOptions
 from kschedctl.gitops.programs import Programs
-from kschedctl.sources.charts import ChartReference, HelmRun
-from kschedctl.sources.checkout_links import check_links, checkout_of, real_path
-from kschedctl.sources.content import RECURSIVE_SUFFIX
 from kschedctl.sources.credentials import mask_credentials
+from kschedctl.sources.files.checkout_links import check_links, checkout_of, real_path
+from kschedctl.sources.files.content import RECURSIVE_SUFFIX
+from kschedctl.sources.manifests.charts import ChartReference, HelmRun
 
 _MAX_ERROR_LENGTH: Final = 500
 _NOISE: Final = re.compile(r"(?m)^(?:Use --debug flag|WARNING:|level=|\S+\.go:\d+:|Pulled:|Digest:).*")

@@ -18,7 +18,7 @@ from kschedctl.gitops.charts.options import RESET_VALUES
 from kschedctl.gitops.charts.package import ChartFiles, pack
 from kschedctl.gitops.charts.values import UserValues, ValuesFile
 from kschedctl.gitops.documents import Object, split_documents
-from kschedctl.sources.charts import HelmRun
+from kschedctl.sources.manifests.charts import HelmRun
 
 _UNKNOWN_KIND: Final = re.compile("no matches for kind|ensure CRDs are installed first")
 _REFUSAL: Final = re.compile("cannot be imported|unable to build kubernetes objects|error validating|no matches for")

@@ -13,7 +13,7 @@ from typing import Any, Final
 from kschedctl.errors import InputError, Place
 from kschedctl.gitops.documents import Object, get, merged
 from kschedctl.gitops.yaml_limits import YamlLimitError, check_limits
-from kschedctl.sources.yaml import read_yaml
+from kschedctl.sources.parsing.yaml import read_yaml
 
 _MAX_BYTES: Final = 100 * 1024 * 1024
 """Helm's own limit for an unpacked chart."""

@@ -16,8 +16,8 @@ from kschedctl.gitops.documents import SOURCE, Object
 from kschedctl.reports.masking import spellings
 from kschedctl.safe_text import map_strings
 from kschedctl.sources.credentials import MASK, is_harmless, mask_credentials
-from kschedctl.sources.line_map import FieldPath
-from kschedctl.sources.untyped_data import scalars_in
+from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.untyped_data import scalars_in
 
 T = TypeVar("T")
 

@@ -20,9 +20,9 @@ from kschedctl.errors import UsageError, printable_path
 from kschedctl.gitops.charts.options import HelmOptions
 from kschedctl.gitops.charts.package import read_mapping
 from kschedctl.gitops.documents import Object, merged, split_documents
-from kschedctl.sources.content import Input
-from kschedctl.sources.line_map import FieldPath
-from kschedctl.sources.yaml_line_numbers import yaml_line_map
+from kschedctl.sources.files.content import Input
+from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.yaml_line_numbers import yaml_line_map
 
 SET_FLAGS: Final = ("--set-json", "--set", "--set-string", "--set-file", "--set-literal")
 """In the order in which Helm applies them."""

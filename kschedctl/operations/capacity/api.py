@@ -63,14 +63,14 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.reports.summaries import pod_summary, with_caveats
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload, scale_target
-from kschedctl.simulation.pod_groups import schedules_groups
+from kschedctl.simulation.pods.tracked_pod import outcome_reason
+from kschedctl.simulation.scheduler.pod_groups import schedules_groups
 from kschedctl.simulation.stages import BlockCode, Stage
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import outcome_reason
-from kschedctl.sources.embedded_template import is_placeholder
 from kschedctl.sources.node_templates import warn_without_pod_limit
+from kschedctl.sources.operators.embedded_template import is_placeholder
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCounter, FillRequest, in_rotation
 from kschedctl.whatif.capacity.fill_cluster import CapacityResult as Filled
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources

@@ -11,7 +11,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.advice.question import FailedSimulation, TrialInputs
 from kschedctl.diagnosis.advice.trials import in_order_of_events
 from kschedctl.reports.grouping import grouped
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.orders import DEFAULT_ORDERS, Question, numbered_order
 from kschedctl.whatif.risks.disruption import Disruption

@@ -20,7 +20,7 @@ from kschedctl.diagnosis.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.diagnosis.findings.subjects import Disruptions
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster

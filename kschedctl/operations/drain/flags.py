@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.diagnosis.advice.best_effort import candidate_errors
-from kschedctl.objects.loss import ChangeLoss, LossKind, worst_first
+from kschedctl.objects.reporting.loss import ChangeLoss, LossKind, worst_first
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.drain.model import Drain, PassingDrain
-from kschedctl.simulation.losses import lost_claims, lost_work
+from kschedctl.simulation.state.losses import lost_claims, lost_work
 from kschedctl.whatif.disruption.drain import DrainSimulation
 
 _FLAG_BY_OPTION: Final = {

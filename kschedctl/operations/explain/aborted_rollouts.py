@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.search.proof import before_further_step
-from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import PodStatus
-from kschedctl.objects.wording import Wording, describe_command, quotation
+from kschedctl.objects.reporting.wording import Wording, describe_command, quotation
+from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.reports.explain.subject import explain_answer
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.aborted_rollouts import ROLLOUT_ABORTED, AbortedRollout

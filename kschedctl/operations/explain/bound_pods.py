@@ -16,7 +16,7 @@ from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.diagnosis.findings.checks.waits import waiting_finding
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.cause.build import cause_report
@@ -27,10 +27,10 @@ from kschedctl.reports.explain.shortfalls import record_report, shortfall_report
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
-from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE, StartRule
-from kschedctl.simulation.records import Records
-from kschedctl.simulation.replacement import running_pod
-from kschedctl.simulation.slow_starts import slow_pod_wording
+from kschedctl.simulation.pods.pod_start import MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE, StartRule
+from kschedctl.simulation.pods.replacement import running_pod
+from kschedctl.simulation.recorded.records import Records
+from kschedctl.simulation.recorded.slow_starts import slow_pod_wording
 from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.whatif.missing_pods import Shortfall, ready_and_desired
 from kschedctl.whatif.shortfall_wording import down_node_wording

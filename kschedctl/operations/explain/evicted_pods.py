@@ -12,7 +12,7 @@ from kschedctl.diagnosis.findings.eviction_words import eviction_wording, evicti
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.present.running import running_pods
 from kschedctl.operations.explain.shortfalls import StuckWorkloads
@@ -25,7 +25,7 @@ from kschedctl.reports.facts.records import quoted_records
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.reports.wording.follow_up import follow_up_command, object_words
-from kschedctl.simulation.recorded_evictions import PastEviction, past_evictions
+from kschedctl.simulation.recorded.evictions import PastEviction, past_evictions
 
 
 def explain_evicted(cluster: Cluster, reference: str, namespace: str | None = None) -> Explanation | None:

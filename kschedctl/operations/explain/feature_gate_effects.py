@@ -19,9 +19,9 @@ from kschedctl.control_plane.scheduler.framework.versions import FeatureGates
 from kschedctl.control_plane.scheduler.framework.versions.supported import SUPPORTED
 from kschedctl.errors import ConfigurationError, UnsupportedError, UsageError
 from kschedctl.objects.dra import DeviceClass
-from kschedctl.objects.phrases import format_names, join_with_or
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
+from kschedctl.objects.text.phrases import format_names, join_with_or
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod

@@ -14,7 +14,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_selection import select_nodes
+from kschedctl.objects.nodes.node_selection import select_nodes
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.drain.api import DrainQuestion, drain
 from kschedctl.reports.node.build import listed_nodes, node_explanation

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.diagnosis.advice.best_effort import fix_errors
 from kschedctl.errors import UsageError
-from kschedctl.objects.node_selection import did_you_mean, match_node_name
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.nodes.node_selection import did_you_mean, match_node_name
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.explain.node_details import NodeStory, build_node_details
 

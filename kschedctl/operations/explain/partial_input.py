@@ -25,8 +25,8 @@ from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.explain.build import ReportHeader, recorded_explanation
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.simulation.records import is_from_scheduler
-from kschedctl.sources.snapshot import NAMESPACE_ONLY
+from kschedctl.simulation.recorded.records import is_from_scheduler
+from kschedctl.sources.snapshots.snapshot import NAMESPACE_ONLY
 
 
 def explain_from_record(request: PodEvaluationRequest, simulated: Explanation) -> Explanation | None:

@@ -12,13 +12,13 @@ from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.readiness import revision_of
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.operations.cluster import Cluster
-from kschedctl.simulation.records import SILENT_GRACE, Records
-from kschedctl.simulation.replicas import is_in_rollout
+from kschedctl.simulation.recorded.records import SILENT_GRACE, Records
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.workloads.replicas import is_in_rollout
 from kschedctl.whatif.missing_pods import Shortfall
 
 

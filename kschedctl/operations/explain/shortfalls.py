@@ -23,7 +23,7 @@ from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording, describe_command
+from kschedctl.objects.reporting.wording import Wording, describe_command
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.explain.bound_pods import StartFixes, bound_pod_reports, with_first_advice_tested
@@ -53,7 +53,7 @@ from kschedctl.whatif.unexplained_waits import unexplained_waits
 if TYPE_CHECKING:
     from kschedctl.diagnosis.advice.fix import Fix
     from kschedctl.operations.shared.inputs.queue_decisions import WaitingWorkload
-    from kschedctl.simulation.records import Records
+    from kschedctl.simulation.recorded.records import Records
 
 _MAX_REPORTS = 3
 _MAX_REFUSAL_SEARCHES = 5

@@ -12,8 +12,8 @@ from kschedctl.diagnosis.advice.question import FailedSimulation
 from kschedctl.diagnosis.advice.trials import in_order_of_events, trial_options
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.reports.grouping import taking_turns
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.growth.trial import run_growth
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption

@@ -26,13 +26,13 @@ from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, risk_of_reduction
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.diagnosis.causes.steps.suspect import SuspectField
-from kschedctl.objects.json_patch import value_at
-from kschedctl.objects.pod_requests import CPU, MEMORY, to_saturated_units
+from kschedctl.objects.patches.json_patch import value_at
+from kschedctl.objects.pods.pod_requests import CPU, MEMORY, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.operations.shared.fixes.questions import Ask, fixes_among
 from kschedctl.parallel.meter import CycleMeter, metered
-from kschedctl.sources.content import CHART_PREFIX, KUSTOMIZE_PREFIX
+from kschedctl.sources.files.content import CHART_PREFIX, KUSTOMIZE_PREFIX
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.node_planning.bisection import last_passing, passing_between

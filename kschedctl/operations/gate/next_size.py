@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from kschedctl.diagnosis.findings.checks.next_size import larger_replacements
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.errors import KschedError
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.text.phrases import lower_first
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.simulate.api import simulate_without_report
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.next_size import waiting_growth
 from kschedctl.whatif.orders import describe_unscheduled
 from kschedctl.whatif.room import requests_of

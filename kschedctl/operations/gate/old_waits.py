@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.control_plane.workloads.replica_sets import with_changed_template
 from kschedctl.objects.apps import CronJob
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.simulation.late_waits import late_waits
 from kschedctl.simulation.order import EventOrder
-from kschedctl.simulation.timing import DEFAULT_DEADLINE, QUICK_SECONDS, Deadline, LateWait, Trial
+from kschedctl.simulation.state.timing import DEFAULT_DEADLINE, QUICK_SECONDS, Deadline, LateWait, Trial
 from kschedctl.whatif.motion.deadlines import timing_of
 from kschedctl.whatif.orders import DEFAULT_ORDERS, numbered_order, options_for_order
 from kschedctl.whatif.risks.disruption import Disruption

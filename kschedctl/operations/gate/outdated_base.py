@@ -12,7 +12,7 @@ from kschedctl.diagnosis.findings.checks.expectations import BASE_OUTDATED
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.diagnosis.findings.wording import agreeing, titles_of
 from kschedctl.errors import KschedError
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.shared.alternatives import Alternative

@@ -19,12 +19,12 @@ from kschedctl.errors import InputError, KschedError, Place, problems_of
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.manifests import read_manifests
-from kschedctl.sources.charts import RenderedChart
-from kschedctl.sources.content import KUSTOMIZE_PREFIX, RECURSIVE_SUFFIX, STDIN, Input, RenderedManifests
-from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, raise_all
-from kschedctl.sources.misplaced_inputs import RENDER_HINTS
-from kschedctl.sources.paths import ResolvedPath, check_links_below, is_empty_directory, resolve
-from kschedctl.sources.yaml import read_yaml, split_parts
+from kschedctl.sources.files.content import KUSTOMIZE_PREFIX, RECURSIVE_SUFFIX, STDIN, Input, RenderedManifests
+from kschedctl.sources.loading.paths import ResolvedPath, check_links_below, is_empty_directory, resolve
+from kschedctl.sources.manifests.charts import RenderedChart
+from kschedctl.sources.parsing.document import EMPTY_INPUT_MESSAGE, raise_all
+from kschedctl.sources.parsing.misplaced_inputs import RENDER_HINTS
+from kschedctl.sources.parsing.yaml import read_yaml, split_parts
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.scenarios.scenario import Scenario
 

@@ -11,13 +11,13 @@ from typing import BinaryIO
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.errors import InputError, Place
-from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.patches.json_patch import pointer
 from kschedctl.reports.gate.model import ChangeImpact, GateFinding, Margin, RepositorySource, ScenarioVerdict
 from kschedctl.reports.model import Blocked, Caveat, SourcePlace
-from kschedctl.sources.content import STDIN, Input, RenderedManifests
-from kschedctl.sources.provenance import ManifestDocument
-from kschedctl.sources.repository import Repository
-from kschedctl.sources.value_origins import value_origins
+from kschedctl.sources.files.content import STDIN, Input, RenderedManifests
+from kschedctl.sources.manifests.repository import Repository
+from kschedctl.sources.manifests.value_origins import value_origins
+from kschedctl.sources.parsing.provenance import ManifestDocument
 from kschedctl.whatif.scenarios.scenario import Scenario
 
 

@@ -19,7 +19,7 @@ from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.overview.build import loads_of
 from kschedctl.reports.plan.model import GrowthCoverage, NodePlan, PlannedPool, SizeLimit
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules

@@ -13,7 +13,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.reports.plan.model import MoveObstacle, PoolOption, SizeByRequests
 from kschedctl.reports.plan.safety import named_workloads, workload_names
-from kschedctl.simulation.attachments import uses_local_volume
+from kschedctl.simulation.volumes.attachments import uses_local_volume
 from kschedctl.whatif.node_planning.limit_names import limit_names
 from kschedctl.whatif.node_planning.pool_options import PoolOptions
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem

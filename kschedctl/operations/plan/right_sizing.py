@@ -12,7 +12,7 @@ from kschedctl.diagnosis.advice.search.proof import restated
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.diagnosis.findings.checks.right_sizing import RIGHT_SIZE_PLACEMENT
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_build import right_sizing_report

@@ -190,7 +190,7 @@ def _checked_victims(request: PodEvaluationRequest, trial: ReplicaTrial) -> Clus
 
 def _past_victims(request: PodEvaluationRequest) -> list[str]:
     """Name the pods that Events show a running pod to have preempted."""
-    from kschedctl.simulation.recorded_evictions import past_evictions  # a new pod has no past
+    from kschedctl.simulation.recorded.evictions import past_evictions  # a new pod has no past
 
     assert isinstance(request.pod, PodRecord)
     metadata = request.pod.pod.metadata

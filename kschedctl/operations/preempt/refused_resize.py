@@ -5,7 +5,7 @@ from __future__ import annotations
 from kschedctl.control_plane.scheduler.plugins.deferred_pod_scheduling import REASON_NO_PREEMPTION
 from kschedctl.diagnosis.causes.base import BlockCause
 from kschedctl.diagnosis.causes.stages.registry import cause_of_reason
-from kschedctl.objects.wording import Wording, quotation
+from kschedctl.objects.reporting.wording import Wording, quotation
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage

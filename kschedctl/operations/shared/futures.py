@@ -23,11 +23,11 @@ from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.meta import TopLevel
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.summaries import caveat_of
-from kschedctl.simulation.control_plane import is_untried
-from kschedctl.simulation.lingering_pods import Lingering
+from kschedctl.simulation.pods.lingering_pods import Lingering
+from kschedctl.simulation.recorded.control_plane_health import is_untried
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.timing import Timing
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.timing import Timing
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.motion.finish import Finish, FinishedCluster, finished_cluster
 from kschedctl.whatif.motion.first_attempts import BindFirst, FirstAttempts, untried_pods

@@ -12,8 +12,8 @@ from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.diagnosis.advice.best_effort import best_effort
 from kschedctl.diagnosis.findings.subjects import RepeatedQuestion
-from kschedctl.objects.node_pools import is_in_cloud_pool
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.nodes.node_pools import is_in_cloud_pool
+from kschedctl.objects.text.phrases import lower_first
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import VerdictName

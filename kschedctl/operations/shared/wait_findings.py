@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.simulation.timing import LateWait
+from kschedctl.simulation.state.timing import LateWait
 
 
 class WaitJudge(NamedTuple):

@@ -18,7 +18,7 @@ from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.questions import definitions_of, fixes_among
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts

@@ -41,7 +41,7 @@ from kschedctl.operations.simulate.api import (
 from kschedctl.reports.model import failure
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.reports.sweep.model import SweepTrial
-from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.simulation.pods.tracked_pod import pod_count
 from kschedctl.whatif.changes.object_changes import with_patches
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations

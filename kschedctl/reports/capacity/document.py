@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kschedctl.diagnosis.causes.reasons import main_reason
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.capacity.subject import capacity_answer, capacity_subject

@@ -9,7 +9,7 @@ from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy

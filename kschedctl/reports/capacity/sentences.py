@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.objects.phrases import count_of_total, plural
+from kschedctl.objects.text.phrases import count_of_total, plural
 from kschedctl.reports.blocked import named_workload, short_title
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.diagnostic.subject import short_name

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity

@@ -13,8 +13,8 @@ from kschedctl.diagnosis.causes.base import BlockCause, BlockedWorkload, FixOrde
 from kschedctl.diagnosis.causes.naming import title
 from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.diagnosis.causes.reasons import main_reason
-from kschedctl.objects.phrases import as_clause
 from kschedctl.objects.selectors import companion_selectors
+from kschedctl.objects.text.phrases import as_clause
 from kschedctl.reports.cause.model import CauseFact, RootCause
 from kschedctl.reports.model import Blocked, BlockedCause, ChainLink, ChainRoot
 

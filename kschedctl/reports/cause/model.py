@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, Setting, doc
 
 
 class CauseFact(ReportObject, frozen=True):

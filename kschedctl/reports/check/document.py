@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final
 
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.report_object import NamedObject
-from kschedctl.objects.units import format_sum
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import format_names, plural
+from kschedctl.objects.text.units import format_sum
 from kschedctl.reports.check import overview, sentences
 from kschedctl.reports.check.model import Check, PoolReserve, WorkloadRisk, workload_title
 from kschedctl.reports.check.rows import RiskRow, risk_rows

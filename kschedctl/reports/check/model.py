@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal, Self
 
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport

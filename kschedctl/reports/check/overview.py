@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kschedctl.objects.phrases import join_with_or, plural
+from kschedctl.objects.text.phrases import join_with_or, plural
 from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, WorkloadRisk
 from kschedctl.reports.check.row_effects import effect_text, named_victims

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 from typing import Final
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.check.model import CapacityShortage, Check, WorkloadRisk
 from kschedctl.reports.check.rows import RiskRow, stuck_entries
 from kschedctl.reports.diagnostic.subject import short_name

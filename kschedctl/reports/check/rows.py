@@ -11,7 +11,7 @@ from typing import get_args
 from msgspec import Struct
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, WorkloadRisk
 from kschedctl.reports.grouping import grouped

@@ -8,9 +8,9 @@ from textwrap import shorten
 from typing import Final
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.objects.json_patch import split_pointer
-from kschedctl.objects.phrases import format_names, join_with_or, nodes_phrase, plural
-from kschedctl.objects.units import format_sum, format_sums
+from kschedctl.objects.patches.json_patch import split_pointer
+from kschedctl.objects.text.phrases import format_names, join_with_or, nodes_phrase, plural
+from kschedctl.objects.text.units import format_sum, format_sums
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.check.model import CapacityShortage, Check, PoolReserve, RiskGroup, WorkloadRisk
 from kschedctl.reports.diagnostic.subject import short_name

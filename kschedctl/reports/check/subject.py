@@ -9,8 +9,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.findings.finding import Prominence
-from kschedctl.objects.phrases import as_sentence
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.reports.cause_settings import with_evidence
 from kschedctl.reports.check import overview, sentences
 from kschedctl.reports.check.model import Check, RiskGroup, WorkloadRisk

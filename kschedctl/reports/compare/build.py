@@ -12,14 +12,14 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.reports.compare.model import Balance, InvalidWorkload, MovedPod, Side, SideBySide, WhyThere
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.utilization import ResourceUsage, Utilization
 from kschedctl.whatif.simulate import SimulationResult
 

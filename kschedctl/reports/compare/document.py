@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.control_plane.scheduler.framework.registry import Registry
 from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
-from kschedctl.objects.phrases import (
+from kschedctl.objects.text.phrases import (
     change_phrase,
 )
 from kschedctl.reports.compare.build import paired_balances

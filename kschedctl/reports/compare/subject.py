@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.fit_error import without_post_filter
-from kschedctl.objects.phrases import as_sentence, count_of_total, format_names, plural
+from kschedctl.objects.text.phrases import as_sentence, count_of_total, format_names, plural
 from kschedctl.reports.blocked import merged_entries, named_workload, short_title
 from kschedctl.reports.compare.build import ABSENT
 from kschedctl.reports.compare.model import MovedPod, SideBySide

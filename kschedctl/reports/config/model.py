@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration, inconsistencies
 from kschedctl.errors import ConfigurationError
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.model import API_VERSION
 
 

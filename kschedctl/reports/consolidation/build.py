@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.admission.defaults import default_node
 from kschedctl.control_plane.scheduler.cache.node_table import node_allocatable
 from kschedctl.control_plane.scheduler.cycle.decision import Decision
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode, StayingNodes
 from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.explain.build import ReportHeader

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_total
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import format_total
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_blocks
 from kschedctl.reports.consolidation.subject import shrink_answer, shrink_subject

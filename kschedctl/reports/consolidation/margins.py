@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.diagnostic.subject import short_name

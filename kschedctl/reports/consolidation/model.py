@@ -9,7 +9,7 @@ from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.right_sizing import RemarkReason
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.drain.scale_down import ScaleDownReport

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names, lower_first, plural
+from kschedctl.objects.text.phrases import format_names, lower_first, plural
 from kschedctl.reports.consolidation.model import Consolidation, StayingNodes
 from kschedctl.reports.layout.table import Table, TonedCell
 from kschedctl.reports.layout.tone import Tone

@@ -6,7 +6,7 @@ import shlex
 from itertools import accumulate
 from typing import Final
 
-from kschedctl.objects.phrases import join_with_or, join_with_remainder, lower_first, plural
+from kschedctl.objects.text.phrases import join_with_or, join_with_remainder, lower_first, plural
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes
 from kschedctl.reports.grouping import grouped

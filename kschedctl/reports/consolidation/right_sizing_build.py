@@ -8,9 +8,9 @@ from collections.abc import Collection, Iterator, Mapping
 from kschedctl.control_plane.admission.defaults import default_pod_spec
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import CPU, MEMORY, pod_requests, to_saturated_units
+from kschedctl.objects.pods.pod_requests import CPU, MEMORY, pod_requests, to_saturated_units
 from kschedctl.reports.consolidation.model import (
     ClusterSize,
     RecommendationRemark,

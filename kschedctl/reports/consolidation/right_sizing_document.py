@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_total
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import format_total
 from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.consolidation.model import (
     ClusterSize,

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import count_of_total, plural
+from kschedctl.objects.text.phrases import count_of_total, plural
 from kschedctl.reports.blocked import without_step
 from kschedctl.reports.consolidation.margins import margin_sentences, minimum_sentence
 from kschedctl.reports.consolidation.model import Consolidation

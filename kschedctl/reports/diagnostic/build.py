@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.findings.finding import Prominence
-from kschedctl.objects.phrases import as_sentence, join_sentences
+from kschedctl.objects.text.phrases import as_sentence, join_sentences
 from kschedctl.reports.command_target import addressed
 from kschedctl.reports.diagnostic.findings import (
     allow_flags,

@@ -9,9 +9,9 @@ from msgspec import Struct
 
 from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.diagnosis.causes.steps.kinds import step_label
-from kschedctl.objects.phrases import as_clause, as_sentence, plural
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import as_clause, as_sentence, plural
 from kschedctl.reports.cause_settings import setting_location
 from kschedctl.reports.diagnostic.findings import advised_step, finding_statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name, waits_for_own_pod

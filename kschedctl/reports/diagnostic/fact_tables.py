@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.reports.blocked import short_title, title_of
 from kschedctl.reports.blocked_facts import NodeUnderWay, PodsInState, RevisionDifference, WorkloadFacts
 from kschedctl.reports.diagnostic.repeats import telling_records, unstated_differences

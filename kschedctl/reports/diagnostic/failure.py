@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.kinds import Trait, has_trait
-from kschedctl.objects.phrases import as_clause, lower_first, plural
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import as_clause, lower_first, plural
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause_settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, other_workloads, stated_causes

@@ -9,12 +9,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.kinds import Approach, FixKind, Trait, has_trait, step_label
-from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.reports.command_target import with_context
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.fixes import FixReport, ManifestEdit, RemedyChange, without_kind
 from kschedctl.reports.layout.diagnostic import NextStep, ShownEdit, StepAction
-from kschedctl.sources.content import CHART_PREFIX, KUSTOMIZE_PREFIX
+from kschedctl.sources.files.content import CHART_PREFIX, KUSTOMIZE_PREFIX
 
 _CREATION: Final = re.compile(r"(printf .* \| )?kubectl create (?!--raw)[^&]*")
 _PIPES: Final = ("/dev/", "/proc/")

@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.reports.blocked_facts import QuotedRecord, RevisionDifference
 from kschedctl.reports.cause_settings import RUNNING_REVISION, stated_change
 from kschedctl.reports.model import Blocked, BlockedCause

@@ -7,13 +7,13 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.layout.diagnostic import CloserLook, NextStep, Statement
 from kschedctl.reports.layout.table import Table
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SimulatedAnswer
-from kschedctl.sources.completeness import PARTIAL_INPUT
+from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
 
 VERSION_DOUBTS: Final = ("unknown-version", "version-assumed")
 """Minor doubts for a result that is mostly a sum of requests."""

@@ -30,7 +30,7 @@ from kschedctl.reports.simulate.build import (
 from kschedctl.reports.simulate.pod_groups import pod_group_reports
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation, return_setting
 from kschedctl.whatif.disruption.outages import workload_outages
 from kschedctl.whatif.disruption.pending_until_node_removal import PendingUntilNodeRemoval

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.drain.upgrade_document import upgrade_charts

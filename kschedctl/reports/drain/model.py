@@ -8,8 +8,8 @@ from typing import Annotated, Any, Literal, Self
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.objects.loss import ChangeLoss
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.loss import ChangeLoss
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause

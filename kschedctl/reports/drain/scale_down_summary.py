@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport, managed_nodes, shared_message
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step

@@ -9,7 +9,7 @@ from typing import Final
 from kschedctl.control_plane.autoscaling.results import AutoscalerName
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
+from kschedctl.objects.text.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.grouping import grouped

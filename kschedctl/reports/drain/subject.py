@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, step_label
-from kschedctl.objects.loss import at_the_cost_of, loss_sentences
-from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.objects.reporting.loss import at_the_cost_of, loss_sentences
+from kschedctl.objects.text.phrases import nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title, without_step
 from kschedctl.reports.diagnostic.causes import cause_key
 from kschedctl.reports.diagnostic.findings import ranked_doubts

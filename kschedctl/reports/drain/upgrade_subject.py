@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.kinds import step_label
-from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.objects.text.phrases import nodes_phrase, plural
 from kschedctl.products.node_upgrades import UPGRADE_STRATEGIES
 from kschedctl.reports.diagnostic.subject import ScreenSubject, blocked_drain_state, predicted_state
 from kschedctl.reports.drain.model import Drain

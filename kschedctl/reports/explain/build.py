@@ -12,7 +12,7 @@ from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.control_plane.scheduler.cycle.options import TieBreak
 from kschedctl.diagnosis.causes.base import BlockCause
 from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.objects.upstream_bug import UpstreamBug
+from kschedctl.objects.reporting.upstream_bug import UpstreamBug
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.explain.closest_node import closest_node, nearest_nodes
@@ -40,7 +40,7 @@ from kschedctl.reports.explain.resource_consumers import device_consumers, resou
 from kschedctl.reports.explain.resource_shortage import resource_shortages
 from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import ClusterSummary, PodSummary, SchedulerSummary
-from kschedctl.simulation.tracked_pod import decision_reason
+from kschedctl.simulation.pods.tracked_pod import decision_reason
 
 _MAX_NODES_WITH_CONSUMERS: Final = 8
 """How many of the closest nodes have their pods listed."""

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.registry import Registry
 from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.pod_group_charts import group_panels
 from kschedctl.reports.explain.pod_group_report import GroupReport

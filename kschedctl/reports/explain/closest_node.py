@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import amount_phrase, format_distinct_amounts, format_subtraction
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import amount_phrase, format_distinct_amounts, format_subtraction
 from kschedctl.reports.explain.model import Closest, Failure, FailureDetail, NodeReport
 from kschedctl.reports.explain.rejection_reasons import group_by_failures, is_cordon_taint
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.framework.registry import Registry
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
-from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
+from kschedctl.objects.text.units import format_distinct_amounts, format_resource_amount
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.explain.model import Explanation, Holder, PreemptionCandidate

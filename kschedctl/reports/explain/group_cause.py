@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.base import BlockedWorkload, Remark
 from kschedctl.diagnosis.causes.stages.gangs import GroupBlocks
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.pod_group_sentences import group_title
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage

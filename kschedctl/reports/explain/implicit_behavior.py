@@ -10,11 +10,11 @@ from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.control_plane.scheduler.plugins.pod_topology_spread import PodTopologySpread
 from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
 from kschedctl.objects.dra import ResourceClaimTemplate
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod_requests import is_extended_resource, to_resource_units
+from kschedctl.objects.pods.pod_requests import is_extended_resource, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.reports.explain.implicit_scoring import implicit_scoring_notes
 
 _MAX_NAMES: Final = 3

@@ -24,9 +24,9 @@ from kschedctl.control_plane.scheduler.plugins.image_locality import ImageLocali
 from kschedctl.control_plane.scheduler.plugins.node_affinity import NodeAffinity
 from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.control_plane.scheduler.plugins.pod_topology_spread import PodTopologySpread
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import parse_node_selector
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_resource_amount
 
 _MAX_NAMES: Final = 3
 _DEFAULTED_RESOURCES: Final = [CPU, MEMORY]

@@ -12,8 +12,8 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure, workload_of_pod

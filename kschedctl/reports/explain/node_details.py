@@ -8,7 +8,7 @@ from typing import Annotated
 from kschedctl.control_plane.scheduler.cycle.decision import Decision
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode, is_redundant_cordon_taint
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport
 from kschedctl.reports.layout.document import Block, FactList, Section, TextLines
 from kschedctl.reports.layout.paragraphs import edit_lines, step_paragraphs

@@ -7,7 +7,7 @@ from weakref import WeakKeyDictionary
 from kschedctl.control_plane.scheduler.cache.node_table import NodeTable
 from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.control_plane.scheduler.framework.scoring import ScorePhase
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.reports.explain.model import Failure, NodeReport, NodeVerdict, PluginScore
 from kschedctl.reports.explain.node_rejections import examined_rows, group_node_rejections
 from kschedctl.whatif.changes.utilization import ZONE_KEYS

@@ -7,14 +7,14 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
-from kschedctl.objects.phrases import as_sentence
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.explain.model import Explanation, NotStarted
 from kschedctl.reports.explain.shortfalls import record_rows
 from kschedctl.reports.layout.table import CellKind, Column, Row, Table
-from kschedctl.simulation.start_wording import attached_elsewhere_wording, unbound_claim_wording
+from kschedctl.simulation.recorded.start_wording import attached_elsewhere_wording, unbound_claim_wording
 
 _INITIALIZING: Final = "PodInitializing"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Literal
 
 from kschedctl.control_plane.scheduler.framework.status import Background
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 
 
 class BackgroundReport(ReportObject, frozen=True, kw_only=True):

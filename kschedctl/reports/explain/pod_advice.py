@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.control_plane.scheduler.preemption.evaluator import REASON_POLICY_NEVER
-from kschedctl.objects.units import amount_phrase
+from kschedctl.objects.text.units import amount_phrase
 from kschedctl.reports.explain.model import Explanation, Holder
 from kschedctl.reports.explain.pod_group_sentences import group_title
 from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.base import BlockedWorkload
 from kschedctl.diagnosis.causes.stages.base import StageCause
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.explain.group_cause import as_group_member
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.simulation.stages import BlockCode

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.explain.pod_group_report import GroupMember, GroupPlacement, GroupReport
 from kschedctl.reports.explain.pod_group_sentences import group_headline, short_name, unscheduled_reason
 from kschedctl.reports.layout.charts import Panel, PanelChart

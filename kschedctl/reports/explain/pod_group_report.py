@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Literal, cast
 
 from kschedctl.control_plane.scheduler.cycle.group_summary import GroupSummary
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 
 GroupKindName = Literal["PodGroup", "CompositePodGroup", "Workload"]
 GroupOutcomeName = Literal["Scheduled", "Unschedulable", "WaitingForPreemption", "Error", "Gated"]

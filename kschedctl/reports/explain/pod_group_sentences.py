@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.objects.phrases import count_of_total, format_names, plural
+from kschedctl.objects.text.phrases import count_of_total, format_names, plural
 from kschedctl.reports.explain.pod_group_report import GroupKindName, GroupMember, GroupPlacement, GroupReport
 
 _MAX_NAMES = 6

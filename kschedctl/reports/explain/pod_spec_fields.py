@@ -18,8 +18,8 @@ from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
 from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.diagnosis.causes.steps.suspect import REQUIRED
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import parse_quantities
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.objects.pods.pod_requests import parse_quantities
+from kschedctl.sources.parsing.line_map import FieldPath
 
 _FIXED_FIELDS: Final[Mapping[str, FieldPath]] = MappingProxyType(
     {

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.subject import predicted_state, short_name
 from kschedctl.reports.model import Blocked, ClusterSummary, PodSummary, StageName, WorkloadProgress

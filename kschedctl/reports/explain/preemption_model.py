@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.model import Code
 
 

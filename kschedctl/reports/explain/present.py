@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.kinds import step_label
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.text.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.diagnostic.subject import ScreenSubject, counts_all_pods, short_name

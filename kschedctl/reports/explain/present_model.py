@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.blocked_facts import QuotedRecord
 from kschedctl.reports.fixes import FixReport

@@ -10,7 +10,7 @@ from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
 from kschedctl.objects.meta import Condition
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.wording.requeue_events import requeue_event_texts, retry_clause
 
 _POD_SCHEDULED: Final = "PodScheduled"

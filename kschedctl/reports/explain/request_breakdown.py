@@ -13,7 +13,7 @@ from kschedctl.diagnosis.causes.resources.request_parts import (
     request_parts,
     sum_requests,
 )
-from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.pods.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO
 from kschedctl.reports.explain.model import NodeReport
 

@@ -19,10 +19,10 @@ from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_
 from kschedctl.diagnosis.causes.resources.request_parts import request_parts_text
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs, sum_by_key
-from kschedctl.objects.phrases import format_devices, plural
-from kschedctl.objects.pod_requests import pod_requests, to_resource_units
-from kschedctl.objects.taint_roles import is_control_plane
-from kschedctl.objects.units import amount_phrase, format_resource_amount
+from kschedctl.objects.nodes.taint_roles import is_control_plane
+from kschedctl.objects.pods.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.text.phrases import format_devices, plural
+from kschedctl.objects.text.units import amount_phrase, format_resource_amount
 from kschedctl.reports.explain.closest_node import nearest_nodes
 from kschedctl.reports.explain.model import DeviceHolder, Explanation, FailureDetail, Holder, NodeReport
 from kschedctl.reports.explain.rejection_reasons import excludes_node, group_by_failures

@@ -10,8 +10,8 @@ import numpy as np
 from kschedctl.control_plane.scheduler.cycle.decision import Decision
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.units import (
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.text.units import (
     format_request,
     format_resource_amount,
     format_sums_with_units,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.explain.model import Explanation

@@ -8,7 +8,7 @@ from typing import Final
 from kschedctl.control_plane.scheduler.plugins.affinity_counts import REASON_AFFINITY
 from kschedctl.control_plane.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 from kschedctl.diagnosis.findings.subjects import NO_NODES
-from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
+from kschedctl.objects.text.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport, PreemptionReport, Victim
 from kschedctl.reports.explain.pod_group_sentences import member_verdict

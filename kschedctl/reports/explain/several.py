@@ -12,8 +12,8 @@ from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import count_of_total, format_names, plural
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import count_of_total, format_names, plural
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.causes import cause_key

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.base import named
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state, short_name
 from kschedctl.reports.explain.model import RecordReport, ShortfallReport
@@ -20,7 +20,7 @@ from kschedctl.reports.layout.document import (
 from kschedctl.reports.model import Blocked, WorkloadProgress
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.records import Record
+    from kschedctl.simulation.recorded.records import Record
     from kschedctl.whatif.shortfalls import Shortfall
 
 CONSEQUENCES: Final = ("earlier-replica", "rollout-stuck")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.explain.group_cause import group_wording, is_size_irrelevant

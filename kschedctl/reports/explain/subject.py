@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.findings.finding import Prominence
-from kschedctl.objects.phrases import as_sentence, lower_first
+from kschedctl.objects.text.phrases import as_sentence, lower_first
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation

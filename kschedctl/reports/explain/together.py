@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.base import named
-from kschedctl.objects.phrases import count_of_total, format_names
+from kschedctl.objects.text.phrases import count_of_total, format_names
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject

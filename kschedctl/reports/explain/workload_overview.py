@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import as_clause, plural
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import as_clause, plural
 from kschedctl.reports.diagnostic.causes import root_reason, stated_causes
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, short_name
 from kschedctl.reports.facts.records import clipped_message

@@ -16,13 +16,13 @@ from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.stages.gangs import GroupBlocks
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodeClaim, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.taint_roles import is_removal_taint, is_status_taint
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests
-from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.pods.pod_requests import pod_requests
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.reports.blocked_facts import (
     EvictionObstacles,
     LaunchState,
@@ -37,7 +37,7 @@ from kschedctl.reports.facts.pods import pods_by_state, pods_in_same_spread, rev
 from kschedctl.reports.facts.records import quoted_records
 from kschedctl.reports.model import Blocked
 from kschedctl.simulation.controllers.node_drainer import DrainAction, PodOnDrainedNode
-from kschedctl.simulation.records import MAX_AGE, Records
+from kschedctl.simulation.recorded.records import MAX_AGE, Records
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.own_pools import compare_template

@@ -8,8 +8,8 @@ from typing import Final
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.diagnosis.causes.reasons import ReasonGroup, narrow, rejected_nodes
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.reports.blocked_facts import ComparedReason, NodeStanding, RejectingNodes
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.document import MAX_NAMED_NODES, FilterTable, NodesRow, ReasonsForPods

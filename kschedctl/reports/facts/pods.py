@@ -13,13 +13,13 @@ from kschedctl.control_plane.workloads.revisions import outdated_pods
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.constraints import Affinity
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.taint_roles import is_status_taint
+from kschedctl.objects.patches.json_patch import pointer
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import lenient_selector, required_node_affinity
-from kschedctl.objects.taint_roles import is_status_taint
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.reports.blocked_facts import PodsInState, RevisionDifference
 from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.simulation.store import Store

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.objects.node_group_members import pool_of_group
+from kschedctl.objects.nodes.node_group_members import pool_of_group
 from kschedctl.reports.layout.node_names import LocatedNode
 
 

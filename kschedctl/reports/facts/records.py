@@ -8,12 +8,12 @@ from typing import Final
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.base import named
-from kschedctl.objects.phrases import duration_phrase
+from kschedctl.objects.text.phrases import duration_phrase
 from kschedctl.reports.blocked_facts import QuotedRecord
 from kschedctl.reports.layout.output_media import OutputMedium
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
-from kschedctl.simulation.records import Records
-from kschedctl.simulation.related_records import related_records
+from kschedctl.simulation.recorded.records import Records
+from kschedctl.simulation.recorded.related_records import related_records
 
 FACT_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 4, OutputMedium.MARKDOWN: 10})
 _MAX_CHARACTERS: Final = 240

@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.whatif.changes.largest_pods import largest_pods
 from kschedctl.whatif.changes.utilization import RACK_KEYS, ZONE_KEYS, Utilization, unschedulable_reason

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.objects.grouping import group_pairs, sum_by_key
-from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.reporting.report_object import ReportObject, doc
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.free_capacity.stranded import nearly_full_nodes, stranded_capacity
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.pod_sizes import PodSize, common_bound_pod_sizes, most_common_sizes
 from kschedctl.whatif.changes.utilization import PODS
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from kschedctl.objects.phrases import change_phrase
-from kschedctl.objects.units import format_resource_amount, format_sum
+from kschedctl.objects.text.phrases import change_phrase
+from kschedctl.objects.text.units import format_resource_amount, format_sum
 from kschedctl.reports.free_capacity.fragmentation import Fragmentation, GroupRoom, SizeRoom
 from kschedctl.reports.layout.document import Block, FactList, MediaSpecificBlock
 from kschedctl.reports.layout.output_media import FULL_MEDIA, UNLIMITED

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.layout.document import Block, MediaSpecificBlock
 from kschedctl.reports.layout.output_media import UNLIMITED, OutputMedium

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.text.units import format_distinct_amounts
 from kschedctl.reports.free_capacity.charted_resources import charted_resources
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.free_capacity.utilization_charts import utilization_strips

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_sums
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import format_sums
 from kschedctl.reports.free_capacity.charted_resources import charted_resources
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.free_capacity.stranded import stranded_capacity

@@ -18,7 +18,7 @@ from kschedctl.diagnosis.causes.base import named
 from kschedctl.diagnosis.causes.reasons import main_reason
 from kschedctl.errors import KschedError, Place, problems_of
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause_settings import with_evidence
@@ -49,7 +49,7 @@ from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.wording.next_steps import failure_command
 from kschedctl.reports.wording.set_aside import SetAside
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, LimitedPoolUsage, Violation
 from kschedctl.whatif.scenarios.impact import Demand, Impact, PoolTotals, WorkloadChange

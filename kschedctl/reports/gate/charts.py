@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.gate.model import ChangedPool, Gate, PoolRequests
 from kschedctl.reports.layout.charts import PoolChart
 from kschedctl.reports.simulate.model import Load, LoadChange

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.gate import sentences
 from kschedctl.reports.gate.document import frame, summary_table
 from kschedctl.reports.gate.impact_tables import pool_table, workload_table

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import format_names, lower_first
+from kschedctl.objects.text.phrases import format_names, lower_first
 from kschedctl.reports.gate import sentences
 from kschedctl.reports.gate.charts import build_charts
 from kschedctl.reports.gate.impact_tables import pool_table, workload_table

@@ -8,8 +8,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import as_sentence, format_names, nodes_phrase
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import as_sentence, format_names, nodes_phrase
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.subject import blocked_drain_state, predicted_state, short_name
 from kschedctl.reports.gate.model import Expectation, GateFinding, ScenarioResult

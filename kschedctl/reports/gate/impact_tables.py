@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from kschedctl.objects.units import format_sum, format_sums
+from kschedctl.objects.text.units import format_sum, format_sums
 from kschedctl.reports.gate.model import ChangedPool, ChangedWorkload, PoolRequests, ScenarioResult
 from kschedctl.reports.layout.output_media import UNLIMITED, RowLimits
 from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder

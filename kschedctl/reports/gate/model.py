@@ -9,8 +9,8 @@ from typing import Annotated, Literal
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport

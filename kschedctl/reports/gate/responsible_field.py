@@ -19,9 +19,9 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_spec_fields import responsible_spec_field
 from kschedctl.reports.simulate.build import group_cause
 from kschedctl.reports.simulate.pending_inspection import Inspection
-from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.sources.embedded_template import embedded_template_path, written_pod_field
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.sources.operators.embedded_template import embedded_template_path, written_pod_field
+from kschedctl.sources.parsing.line_map import FieldPath
 
 _PATH_SEGMENT: Final = re.compile(r"\.(\w+)|\[(\d+)\]")
 

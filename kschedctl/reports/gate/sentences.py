@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names, join_with_or, plural
+from kschedctl.objects.text.phrases import format_names, join_with_or, plural
 from kschedctl.reports.drain.upgrade_document import WITHOUT_SURGE_SETTING
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.layout.tone import Tone
@@ -18,7 +18,7 @@ from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
 from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.reports.wording.header import already_pending_facts
 from kschedctl.reports.wording.set_aside import full_names, set_aside_sentences
-from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.sources.files.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.growth.pools import share_text
 from kschedctl.whatif.scenarios.max_utilization import percent_text, pool_phrase

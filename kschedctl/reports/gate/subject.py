@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.diagnosis.causes.steps.kinds import step_label
-from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.findings import finding_statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.units import format_sum
+from kschedctl.objects.text.phrases import format_names, plural
+from kschedctl.objects.text.units import format_sum
 from kschedctl.reports.diagnostic.subject import ScreenSubject, short_name
 from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser
 from kschedctl.reports.layout.document import RECORDED_LABEL, Block, FactList

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
 
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.text.phrases import lower_first
 from kschedctl.reports.layout.diagnostic import Diagnostic
 from kschedctl.reports.layout.node_names import LocatedNode
 from kschedctl.reports.layout.output_media import (

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, lower_first
+from kschedctl.objects.text.phrases import as_sentence, lower_first
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, ShownEdit, Statement
 
 OTHER_CAUSE: Final = "Also"

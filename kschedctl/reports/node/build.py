@@ -13,10 +13,10 @@ from kschedctl.diagnosis.causes.base import named
 from kschedctl.diagnosis.causes.nodes.node_state import node_fault
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod_requests import is_extended_resource, to_saturated_units
+from kschedctl.objects.nodes.taint_roles import is_being_removed
+from kschedctl.objects.pods.pod_requests import is_extended_resource, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.taint_roles import is_being_removed
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.sentences import leading_nodes
 from kschedctl.reports.facts.records import quoted_records
@@ -25,9 +25,9 @@ from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import Caveat, ClusterSummary, failure
 from kschedctl.reports.node.model import ListedNode, NodeExplanation, NodeStateName, WorkloadOnNode
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.simulation.attachments import local_volumes_by_node
-from kschedctl.simulation.records import Records
-from kschedctl.simulation.young_symptoms import is_starting
+from kschedctl.simulation.recorded.records import Records
+from kschedctl.simulation.recorded.young_symptoms import is_starting
+from kschedctl.simulation.volumes.attachments import local_volumes_by_node
 from kschedctl.whatif.down_nodes import shared_outage
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_sum
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import format_sum
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.drain.scale_down import assumption_facts, scale_down_facts

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, format_names, plural
-from kschedctl.objects.units import format_sum
+from kschedctl.objects.text.phrases import as_sentence, format_names, plural
+from kschedctl.objects.text.units import format_sum
 from kschedctl.reports.diagnostic.failure import failure_diagnostic
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.subject import (
@@ -28,7 +28,7 @@ from kschedctl.reports.drain.subject import drain_answer, drain_subject
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement
 from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.reports.node.model import NodeExplanation
-from kschedctl.sources.completeness import PARTIAL_INPUT
+from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
 
 
 def node_answer(report: NodeExplanation) -> Answer:

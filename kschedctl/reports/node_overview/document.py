@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_sum
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import format_sum
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, counts_all_pods
 from kschedctl.reports.grouping import grouped

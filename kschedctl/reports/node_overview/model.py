@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from kschedctl.objects.report_object import doc
+from kschedctl.objects.reporting.report_object import doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer

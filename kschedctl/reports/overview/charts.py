@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.objects.units import format_total
+from kschedctl.objects.text.units import format_total
 from kschedctl.reports.layout.charts import Chart, PoolChart, ShareChange, StackedBars
 from kschedctl.reports.layout.document import KeyFigure
 from kschedctl.reports.layout.tone import Tone

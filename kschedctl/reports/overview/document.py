@@ -9,11 +9,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
-from kschedctl.objects.phrases import (
+from kschedctl.objects.text.phrases import (
     change_phrase,
     plural,
 )
-from kschedctl.objects.units import format_total
+from kschedctl.objects.text.units import format_total
 from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.grouping import grouped, taking_turns

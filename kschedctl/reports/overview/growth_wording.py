@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
-from kschedctl.objects.phrases import as_sentence, lower_first, plural
+from kschedctl.objects.text.phrases import as_sentence, lower_first, plural
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.overview.model import (
     CapacityOverview,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.objects.phrases import lower_first, plural
+from kschedctl.objects.text.phrases import lower_first, plural
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.overview.growth_wording import growth_clause
 from kschedctl.reports.overview.model import (

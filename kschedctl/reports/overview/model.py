@@ -8,7 +8,7 @@ from typing import Annotated, Final, Literal
 from msgspec import field
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.fixes import FIXES_DOC, FixReport

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.usage import sampled_at
 from kschedctl.products.accelerators import names_accelerator

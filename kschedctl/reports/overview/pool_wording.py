@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, change_phrase, plural
-from kschedctl.objects.units import format_total
+from kschedctl.objects.text.phrases import as_sentence, change_phrase, plural
+from kschedctl.objects.text.units import format_total
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.overview.model import (
     CapacityOverview,

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.diagnosis.findings.checks.growth import GROWTH_COVERS_LITTLE
 from kschedctl.diagnosis.findings.checks.node_autoscalers import SCALE_UP_UNKNOWN
-from kschedctl.objects.phrases import as_sentence, format_names, lower_first, plural
+from kschedctl.objects.text.phrases import as_sentence, format_names, lower_first, plural
 from kschedctl.reports.blocked import without_step
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.subject import (

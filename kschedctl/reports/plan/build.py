@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.units import format_total
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.text.units import format_total
 from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.free_capacity.build import node_capacities_before_after

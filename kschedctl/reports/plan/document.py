@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.objects.text.phrases import nodes_phrase, plural
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import OverviewForm
 from kschedctl.reports.free_capacity.node_grid import capacity_charts

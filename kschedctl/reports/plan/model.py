@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import AnswerSummary, NodesToAdd
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.fixes import FIXES_DOC, FixReport

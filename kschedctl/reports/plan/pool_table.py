@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects.phrases import change_phrase
+from kschedctl.objects.text.phrases import change_phrase
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.grouping import rows_by_cells
 from kschedctl.reports.layout.table import Cell, CellKind, Column, NodeNames, Row, Table, TonedCell

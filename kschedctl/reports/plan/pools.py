@@ -8,8 +8,8 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import lower_first, plural
-from kschedctl.objects.units import format_total
+from kschedctl.objects.text.phrases import lower_first, plural
+from kschedctl.objects.text.units import format_total
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.output_media import UNLIMITED

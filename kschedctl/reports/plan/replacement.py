@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.kinds import step_label
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.text.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, OverviewForm, ScreenSubject
 from kschedctl.reports.layout.diagnostic import NextStep, Statement, StepAction
 from kschedctl.reports.layout.document import KeyFigure

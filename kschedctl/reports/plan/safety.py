@@ -7,8 +7,8 @@ from typing import Annotated, Final
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.base import named
-from kschedctl.objects.phrases import as_sentence, format_names
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.wording.sentences import join_names
 

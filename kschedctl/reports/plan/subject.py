@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.diagnosis.causes.base import key_of_named
-from kschedctl.objects.phrases import as_sentence, plural
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.phrases import as_sentence, plural
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.reports.blocked import without_step
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.layout.diagnostic import NextStep, StepAction

@@ -15,7 +15,7 @@ from kschedctl.reports.preempt.candidates import candidate_nodes
 from kschedctl.reports.preempt.model import Aftermath, EvictedPod, Preemption
 from kschedctl.reports.preempt.non_candidates import group_non_candidates
 from kschedctl.reports.preempt.victims import PodAgeAndOwnerLookup, cascade_victim_report, victim_report
-from kschedctl.simulation.tracked_pod import decision_reason
+from kschedctl.simulation.pods.tracked_pod import decision_reason
 from kschedctl.whatif.evaluation.preemption import PreemptionAnalysis
 from kschedctl.whatif.evaluation.preemption_cascade import PreemptionCascade
 

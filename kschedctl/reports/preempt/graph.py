@@ -11,7 +11,7 @@ from kschedctl.errors import UsageError
 from kschedctl.reports.preempt.model import Displaced, Preemption
 from kschedctl.reports.wording.sentences import subject_text
 from kschedctl.safe_text import with_safe_text
-from kschedctl.sources.atomic_write import open_atomic
+from kschedctl.sources.files.atomic_write import open_atomic
 
 if TYPE_CHECKING:
     import networkx as nx

@@ -8,7 +8,7 @@ from msgspec import Struct, field
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.control_plane.scheduler.framework.status import Detail
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.explain.model import FailureDetail
 from kschedctl.reports.explain.node_rejections import failure_detail
 from kschedctl.reports.explain.rejection_reasons import range_text, shortage_text

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
+from kschedctl.objects.text.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.explain.pod_states import pod_title
 from kschedctl.reports.explain.single_pod import UNEVALUATED_VERDICTS

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import count_of_total, plural
+from kschedctl.objects.text.phrases import count_of_total, plural
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject

@@ -8,7 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.preemption.evaluator import REASON_POLICY_NEVER
-from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject

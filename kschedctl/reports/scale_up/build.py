@@ -18,7 +18,7 @@ from kschedctl.reports.model import (
     ScaleUpReport,
     ScaleUpVerdict,
 )
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
 

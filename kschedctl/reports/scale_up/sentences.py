@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.control_plane.autoscaling.results import pool_title
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.reports.layout.document import labeled_lines
 from kschedctl.reports.model import ClusterSummary, NewNodeGroup, NoNodeGroup, ScaleUpReport
 from kschedctl.reports.wording.prices import format_price

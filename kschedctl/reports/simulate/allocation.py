@@ -7,12 +7,12 @@ from itertools import accumulate
 from operator import mul
 from typing import Annotated, Final
 
-from kschedctl.objects.go_semantics import INT64_MAX
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.go.semantics import INT64_MAX
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.layout.charts import Curve, CurveChart
 from kschedctl.reports.layout.output_media import UNLIMITED
 from kschedctl.reports.layout.table import CellKind, Column, Row, Table
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import PODS, Utilization
 
 _MAX_SAMPLES: Final = 200

@@ -24,8 +24,8 @@ from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection
 from kschedctl.errors import Place
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by, blocked_by_caveat
 from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.cause.model import RootCause
@@ -59,8 +59,8 @@ from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.summaries import pod_summary, source_place
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.kubelet import KubeletRejection
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, PreemptedPod, TrackedPod, pod_count, workload_reason
 from kschedctl.simulation.stages import BlockCode, BlockReason, TypedNote
-from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod, pod_count, workload_reason
 from kschedctl.whatif import simulate
 from kschedctl.whatif.disruption.outages import WorkloadOutage, workload_outages
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.layout.charts import Chart, StackedBars
 from kschedctl.reports.layout.tone import Tone

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.layout.document import (
     Block,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence, Sized
 from typing import Protocol
 
-from kschedctl.objects.phrases import change_phrase
+from kschedctl.objects.text.phrases import change_phrase
 from kschedctl.reports.layout.document import KeyFigure
 from kschedctl.reports.layout.key_figures import problem_figure
 from kschedctl.reports.layout.tone import Tone

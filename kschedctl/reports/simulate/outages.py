@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.wording.sentences import join_names
 

@@ -7,8 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, plural
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.causes import stated_causes
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name

@@ -26,7 +26,7 @@ from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.rejection_reasons import reason_groups
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 
 _MAX_PODS_READ: Final = 500_000
 """How many pods an inspector reads in total to describe surroundings. This bounds its time on a large cluster."""

@@ -8,13 +8,13 @@ from typing import Annotated
 from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupKey, GroupMembers
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.objects.pod_groups import PodGroup
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport
 from kschedctl.reports.layout.document import Block
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.stored import workload_fixes
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 
 
 class GroupOfPods(ReportObject, frozen=True, kw_only=True):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_sums
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import format_sums
 from kschedctl.reports.layout.charts import PoolChart, ShareChange
 from kschedctl.reports.simulate.model import Load, LoadChange, ResourceLoad
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from kschedctl.control_plane.scheduler.queue.queued_pod import Subqueue
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.simulate.model import PriorityWaits, QueuedPodReport, QueueReport, QueueSample
 from kschedctl.reports.wording.requeue_events import requeue_event_texts, retry_clause
 from kschedctl.reports.wording.sentences import join_names

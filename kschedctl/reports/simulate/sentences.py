@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.control_plane.workloads.workload import WorkloadKey
-from kschedctl.objects.phrases import count_of_total, lower_first, plural
-from kschedctl.objects.units import format_sums
+from kschedctl.objects.text.phrases import count_of_total, lower_first, plural
+from kschedctl.objects.text.units import format_sums
 from kschedctl.reports.blocked import named_workload, short_title
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.simulate.model import (

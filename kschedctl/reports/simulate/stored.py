@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.filter_wording import STEP_BY_OUTCOME
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.reports.blocked import merged_entries, named_workload
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.model import Blocked, BlockedCause, StageName

@@ -9,8 +9,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.workload import WorkloadKey
-from kschedctl.objects.phrases import as_sentence, format_names, no_replica_text, plural
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import as_sentence, format_names, no_replica_text, plural
 from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state, short_name

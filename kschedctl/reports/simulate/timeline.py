@@ -10,7 +10,7 @@ from msgspec import Struct, field
 
 from kschedctl.control_plane.scheduler.framework.fit_error import without_post_filter
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.layout.document import Block, FactList, MediaSpecificBlock
 from kschedctl.reports.layout.output_media import BRIEF_MEDIA, FULL_MEDIA
 from kschedctl.reports.simulate.model import TimelineEvent

@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.control_plane.scheduler.framework.fit_error import without_post_filter
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.layout.charts import Curve, CurveChart, TimeLane, TimelineChart, TimeSpan
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.simulate.model import QueueReport, TimelineEvent

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from kschedctl.objects.phrases import change_phrase
+from kschedctl.objects.text.phrases import change_phrase
 from kschedctl.reports.free_capacity.fragmentation import Fragmentation
 from kschedctl.reports.free_capacity.fragmentation_tables import fragmentation_blocks
 from kschedctl.reports.free_capacity.histogram import histogram_blocks

@@ -11,19 +11,19 @@ from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, LEASES, STORED_KINDS, Kind
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod_requests import Resources
+from kschedctl.objects.pods.pod_requests import Resources
 from kschedctl.objects.quantity import ZERO
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.reports.model import API_VERSION
 from kschedctl.reports.snapshot.info import SnapshotOrigin, snapshot_origin
-from kschedctl.sources.capacity_totals import allocatable_total, requested_total
-from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.load import LoadedObjects
-from kschedctl.sources.missing_kinds import failed_kinds
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.stored_fields import as_stored_by, stored_less
-from kschedctl.sources.stored_kinds import ReleaseNumber, writer_release
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.snapshots.capacity_totals import allocatable_total, requested_total
+from kschedctl.sources.snapshots.missing_kinds import failed_kinds
+from kschedctl.sources.snapshots.stored_fields import as_stored_by, stored_less
+from kschedctl.sources.snapshots.stored_kinds import ReleaseNumber, writer_release
+from kschedctl.sources.stored_forms.reduction import reduce_object
 
 _TYPE_META_KEYS = ("apiVersion", "kind")
 """Ignored when comparing, because the same object can be served in several API versions."""

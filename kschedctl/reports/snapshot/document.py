@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, Final
 
-from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.units import format_sum
+from kschedctl.objects.text.phrases import count_of_total, format_names, plural
+from kschedctl.objects.text.units import format_sum
 from kschedctl.objects.usage import METRICS_GROUP
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.layout.document import (

@@ -13,13 +13,13 @@ from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.objects.usage import sample_timestamp
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import API_VERSION
-from kschedctl.sources.capacity_totals import allocatable_total, requested_total
 from kschedctl.sources.load import LoadedObjects
-from kschedctl.sources.snapshot import Header, MissingKind, PolicyRule
+from kschedctl.sources.snapshots.capacity_totals import allocatable_total, requested_total
+from kschedctl.sources.snapshots.snapshot import Header, MissingKind, PolicyRule
 
 
 class SnapshotOrigin(ReportObject, frozen=True):

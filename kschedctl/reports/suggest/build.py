@@ -23,12 +23,12 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind, FixScope, Trait
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.loss import ChangeLoss, at_the_cost_of, loss_sentences, worst_first
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, join_sentences, lower_first
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.reporting.loss import ChangeLoss, at_the_cost_of, loss_sentences, worst_first
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import format_names, join_sentences, lower_first
 from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.fixes import (
     Correction,

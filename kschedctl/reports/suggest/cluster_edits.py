@@ -9,12 +9,12 @@ from typing import Any
 from kschedctl.diagnosis.advice.definitions import Definitions, change_target
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.diagnosis.causes.steps.edits import Reference
-from kschedctl.objects.json_patch import Operation, apply_operation, split_pointer
+from kschedctl.objects.patches.json_patch import Operation, apply_operation, split_pointer
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.reports.fixes import ManifestEdit
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.manifest_edits import document_lines, text_edits
-from kschedctl.sources.provenance import ManifestDocument
+from kschedctl.sources.manifests.manifest_edits import document_lines, text_edits
+from kschedctl.sources.parsing.line_map import path_text
+from kschedctl.sources.parsing.provenance import ManifestDocument
 from kschedctl.whatif.changes.changes import Change, Cordon, Delete, EvictPod
 from kschedctl.whatif.changes.object_changes import AddObject
 

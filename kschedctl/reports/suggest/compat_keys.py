@@ -25,11 +25,11 @@ from kschedctl.diagnosis.causes.steps.edits import (
 )
 from kschedctl.diagnosis.causes.steps.fix_keys import with_advice_fixes
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import describe_operation, to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.loss import loss_sentences
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import join_sentences
+from kschedctl.objects.patches.json_patch import describe_operation, to_document
+from kschedctl.objects.reporting.loss import loss_sentences
+from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.reports.fixes import ONE_POD_NOTE, FixReport
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.reports.suggest.model import (

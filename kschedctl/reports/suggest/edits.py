@@ -9,12 +9,12 @@ from typing import Any
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.errors import Place
-from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer
+from kschedctl.objects.patches.json_patch import apply_patch, describe_operation, pointer
 from kschedctl.reports.fixes import HelmValue, ManifestEdit
-from kschedctl.sources.line_map import FieldPath, path_text
-from kschedctl.sources.manifest_edits import TextEdit, text_edits
-from kschedctl.sources.provenance import ManifestDocument
-from kschedctl.sources.value_origins import value_origins
+from kschedctl.sources.manifests.manifest_edits import TextEdit, text_edits
+from kschedctl.sources.manifests.value_origins import value_origins
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.parsing.provenance import ManifestDocument
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, manifest_index, reference_key
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Any, Final
 
 from kschedctl.diagnosis.causes.steps.kinds import Proof
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.fixes import RemedyChange
 
 

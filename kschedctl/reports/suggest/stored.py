@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import asdict
 
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.fixes import ONE_POD_NOTE, FixChange, FixPlacement, FixReport, RemedyChange
 from kschedctl.reports.suggest.model import RemedyReport, SuggestionReport
 

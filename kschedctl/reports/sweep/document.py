@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import (
+from kschedctl.objects.text.phrases import (
     format_names,
     join_with_remainder,
     plural,

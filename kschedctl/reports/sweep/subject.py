@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state
 from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.model import Blocked

@@ -13,8 +13,8 @@ from kschedctl.control_plane.workloads.workload import WORKLOAD_TYPES, pod_templ
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.reports.versions.model import ApiChange
 
 _MAX_NAMES = 4

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.registry import Registry
 from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
-from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Protocol
 
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.reports.model import ClusterSummary, SchedulerSummary
 from kschedctl.reports.wording.sentences import ClusterReport, join_names, snapshot_age_text
 

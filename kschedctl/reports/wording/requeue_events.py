@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from kschedctl.control_plane.scheduler.framework.cluster_event import Action, Interest, Resource
 from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
 from kschedctl.control_plane.scheduler.framework.versions import SUPPORTED
-from kschedctl.objects.phrases import join_with_or
+from kschedctl.objects.text.phrases import join_with_or
 
 _MAX_EVENTS: Final = 3
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, Protocol
 
-from kschedctl.objects.phrases import count_of_total, plural, readable_count
+from kschedctl.objects.text.phrases import count_of_total, plural, readable_count
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.layout.document import TextLines
 from kschedctl.reports.model import ClusterSummary, PodSummary

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Annotated, Final
 
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.wording.sentences import join_names
 
 SET_ASIDE_DOC: Final = doc("What the result leaves out, because more nodes cannot help it.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.model import PodSummary, WorkloadSummary
 
 _MAX_WIDTH: Final = 46

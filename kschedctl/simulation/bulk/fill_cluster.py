@@ -15,7 +15,7 @@ from kschedctl.control_plane.scheduler.cache.pod_group_members import pod_group_
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.control_plane.scheduler.cycle.node_search import rows_allowed_by_pre_filter
-from kschedctl.objects.go_semantics import INT64_MAX
+from kschedctl.objects.go.semantics import INT64_MAX
 from kschedctl.simulation.bulk.node_copies import (
     MAX_HYPOTHETICAL_ROWS,
     NODE_LOCAL_READS,
@@ -25,12 +25,12 @@ from kschedctl.simulation.bulk.node_copies import (
     count_sets_that_fit,
     rows_with_added_pods,
 )
-from kschedctl.simulation.new_pods import NewPods
+from kschedctl.simulation.pods.tracked_pod import BlockedDecision
 from kschedctl.simulation.scheduler.loop import DecisionInspector
-from kschedctl.simulation.scheduling_cycle import run_cycle
+from kschedctl.simulation.scheduler.scheduling_cycle import run_cycle
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.single_pods.new_pods import NewPods
 from kschedctl.simulation.stages import BlockCode, BlockReason
-from kschedctl.simulation.tracked_pod import BlockedDecision
 
 _PodSet = Sequence[tuple[int, PodRecord]]
 """The pods of one set, each with the index of its supply."""
@@ -335,7 +335,7 @@ def _place_set(
             node_by_pod_id[pod_record.id] = node
         elif pod_record.id not in node_by_pod_id:
             from kschedctl.simulation.bulk.pod_group_sets import place_group
-            from kschedctl.simulation.group_cycle import evaluate_member
+            from kschedctl.simulation.single_pods.group_cycle import evaluate_member
 
             placed_group = place_group(
                 session, [pod for _, pod in pods if pod_group_key(pod) == pod_group_key(pod_record)]

@@ -14,7 +14,7 @@ from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeRes
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.control_plane.workloads.workload import controller_references, pod_template
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod_requests import PODS
+from kschedctl.objects.pods.pod_requests import PODS
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.simulation.controllers.registry import hook_controllers
 from kschedctl.simulation.store import Store

@@ -24,18 +24,18 @@ from kschedctl.objects.karpenter import CONTROLLER_IMAGE, Ec2NodeClass, NodePool
 from kschedctl.objects.kinds import KIND_BY_TYPE, object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import ContainerStatus, Pod
-from kschedctl.objects.pod_requests import pod_requests
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.pods.pod_requests import pod_requests
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
+from kschedctl.objects.text.phrases import duration_phrase
 from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.records import Record, Records, loaded_records, pvc_names
+from kschedctl.simulation.recorded.records import Record, Records, loaded_records, pvc_names
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.futile_launches import FutileLaunch
+    from kschedctl.simulation.recorded.futile_launches import FutileLaunch
 
 _MAX_SILENCE: Final = 900
 """For how many seconds Cluster Autoscaler's status may stay the same. By default, it is written every 10."""
@@ -285,7 +285,7 @@ def recorded_refusal(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod, 
     refusals = api_state.autoscaling.loaded.cached(_refusals, lambda: _refusals(api_state))[autoscaler]
     if not refusals or _replica_key(pod) not in refusals or api_state.autoscaling.node_groups:
         return ""
-    from kschedctl.simulation.outdated_refusals import is_outdated_refusal  # few clusters have a refusal
+    from kschedctl.simulation.recorded.outdated_refusals import is_outdated_refusal  # few clusters have a refusal
 
     refused_pod, record = refusals[_replica_key(pod)]
     if is_outdated_refusal(_records(api_state), record, pool):
@@ -318,7 +318,7 @@ def _futile_launches(records: Records) -> dict[object, tuple[Pod, FutileLaunch]]
     }
     if not pods:
         return {}
-    from kschedctl.simulation.futile_launches import futile_launch
+    from kschedctl.simulation.recorded.futile_launches import futile_launch
 
     return {key: (pod, launch) for key, pod in pods.items() if (launch := futile_launch(records, pod))}
 

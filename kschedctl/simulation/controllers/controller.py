@@ -11,7 +11,7 @@ from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.store import Store
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.state.api_state import ApiState
 
 
 class Controller:

@@ -19,15 +19,15 @@ from kschedctl.control_plane.workloads.daemon_set_update import update_limits
 from kschedctl.control_plane.workloads.workload import uses_on_delete_strategy
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.simulation.api_state import ApiState, ShutdownMode
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, RolloutWait, WorkloadRollout
-from kschedctl.simulation.nodes import daemon_pods, shutdown_mode, start_daemon_pods
+from kschedctl.simulation.nodes.lifecycle import daemon_pods, shutdown_mode, start_daemon_pods
+from kschedctl.simulation.pods.tracked_pod import FreedBy
 from kschedctl.simulation.stages import DeletionNote
+from kschedctl.simulation.state.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.tracked_pod import FreedBy
 
 
 class DaemonSetController(Controller):

@@ -16,16 +16,16 @@ from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.rollout import RolloutWait, WorkloadRollout
-from kschedctl.simulation.pod_start import StartRule
-from kschedctl.simulation.replica_sets import (
+from kschedctl.simulation.pods.pod_start import StartRule
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.store import Key, pod_key
+from kschedctl.simulation.workloads.replica_sets import (
     add_replicas,
     get_pods_to_delete,
     pods_by_replica_set,
     replica_set_age_key,
 )
-from kschedctl.simulation.store import Key, pod_key
 
 __all__ = ["DeploymentRollout", "resolve_fenceposts"]
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from kschedctl.control_plane.scheduler.cache.mutation.fargate import fargate_node, unmet_needs
 from kschedctl.products.platforms import FARGATE_SCHEDULER
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.state.api_state import ApiState
 
 
 class FargateScheduler(Controller):

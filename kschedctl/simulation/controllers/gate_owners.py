@@ -12,7 +12,7 @@ from kschedctl.products.pod_controllers import is_simulated_key
 from kschedctl.simulation.controllers.controller import Controller
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.state.api_state import ApiState
 
 
 def foreign_gates(spec: PodSpec) -> list[str]:

@@ -21,14 +21,14 @@ from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.vpa_updater import active_vpa, targets_of_changed_vpas
-from kschedctl.simulation.disruption_budgets import is_healthy
+from kschedctl.simulation.eviction.disruption_budgets import is_healthy
 from kschedctl.simulation.modes import ReplicaMode
-from kschedctl.simulation.replicas import create_missing_pods, scale
-from kschedctl.simulation.run_state import AppliedWorkload
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.state.run_state import AppliedWorkload
 from kschedctl.simulation.store import Key, Store, pod_key
+from kschedctl.simulation.workloads.replicas import create_missing_pods, scale
 
 
 class HorizontalAutoscaler(Controller):

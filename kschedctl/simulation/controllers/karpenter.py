@@ -42,19 +42,19 @@ from kschedctl.objects.karpenter import (
     NodeOverlay,
     NodePool,
 )
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.phrases import duration_phrase
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import PODS
+from kschedctl.objects.pods.pod_requests import PODS
+from kschedctl.objects.text.phrases import duration_phrase
 from kschedctl.objects.well_known import CORDON_TAINT, ZONE
 from kschedctl.products.add_on_versions import KARPENTER
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import is_recorded_empty
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.recorded.records import loaded_records
+from kschedctl.simulation.recorded.zone_outages import zones_down_in
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Key, Store
-from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.simulation.zone_outages import zones_down_in
 
 _STARTUP_TIMEOUT: Final = 900
 """The seconds that Karpenter gives a node to register. It waits for initialization without a limit."""

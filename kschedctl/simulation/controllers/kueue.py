@@ -16,8 +16,8 @@ from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.store import Store
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.api_state import ApiState
-    from kschedctl.simulation.queue_admission import QueueAdmission
+    from kschedctl.simulation.state.api_state import ApiState
+    from kschedctl.simulation.workloads.queue_admission import QueueAdmission
 
 QUEUE_KINDS = (ClusterQueue, LocalQueue, ResourceFlavor)
 """Admission is simulated only if the input has objects of each."""
@@ -63,7 +63,7 @@ class KueueController(Controller):
     def start(self, api_state: ApiState) -> QueueAdmission:
         """Return the state of admission, which is built on first use."""
         if self.admission is None:
-            from kschedctl.simulation.queue_admission import QueueAdmission  # most clusters have no Kueue
+            from kschedctl.simulation.workloads.queue_admission import QueueAdmission  # most clusters have no Kueue
 
             self.admission = QueueAdmission(api_state, self._max_copies)
         return self.admission

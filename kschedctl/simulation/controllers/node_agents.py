@@ -5,12 +5,12 @@ from __future__ import annotations
 from itertools import takewhile
 
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
-from kschedctl.simulation.added_nodes import Provision
-from kschedctl.simulation.agents.new_nodes import follow_edits
-from kschedctl.simulation.agents.repairs import set_up
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.nodes.agents.new_nodes import follow_edits
+from kschedctl.simulation.nodes.agents.repairs import set_up
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.state.added_nodes import Provision
+from kschedctl.simulation.state.api_state import ApiState
 
 
 class NodeAgentController(Controller):

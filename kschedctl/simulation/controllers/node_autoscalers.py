@@ -23,13 +23,10 @@ from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.karpenter import NodeClaim, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.autoscaler_events import EXCEEDS_LIMITS, instance_type_refusal
-from kschedctl.simulation.agents.needs import is_needed_by_tracked, pods_without_driver
-from kschedctl.simulation.agents.new_nodes import lacks_of
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import (
     REFUSAL_STEPS,
     autoscaler_outage,
@@ -41,9 +38,12 @@ from kschedctl.simulation.controllers.autoscaler_health import (
 )
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES, MAX_RETRIES, BootOrder, boot_order
-from kschedctl.simulation.nodes import launch_nodes
+from kschedctl.simulation.nodes.agents.needs import is_needed_by_tracked, pods_without_driver
+from kschedctl.simulation.nodes.agents.new_nodes import lacks_of
+from kschedctl.simulation.nodes.lifecycle import launch_nodes
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Key
-from kschedctl.simulation.tracked_pod import TrackedPod
 
 ScaleUpPass = Callable[[ApiState, Sequence[TrackedPod]], ScaleUp]
 """One pass of an autoscaler over unschedulable pods. It must leave the world unchanged."""
@@ -115,7 +115,7 @@ class NodeAutoscalers(Controller):
         self._unschedulable_pods = unschedulable_pods(api_state)
         _override_limits(api_state)
         if self._unschedulable_pods:
-            from kschedctl.simulation.zone_outages import zones_down_in  # most commands add no nodes
+            from kschedctl.simulation.recorded.zone_outages import zones_down_in  # most commands add no nodes
 
             api_state.fail_domains((ZONE, zone) for zone in zones_down_in(api_state.autoscaling.loaded))
         unrelated = [pod for pod in self._unschedulable_pods if pod.key in api_state.autoscaling.unrelated_pods]

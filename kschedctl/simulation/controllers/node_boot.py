@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final
 
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 
 MAX_NEW_NODES: Final = 5000
 """The most nodes that one simulation adds. Kubernetes supports no larger cluster."""

@@ -13,12 +13,12 @@ from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import EVERYTHING, Selector
 from kschedctl.products.node_upgrades import drain_controller
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets, PdbState
-from kschedctl.simulation.drain_requests import DrainRefusal, DrainRequests
-from kschedctl.simulation.nodes import shutdown_mode
-from kschedctl.simulation.tracked_pod import Deletion, TrackedPod
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, PdbState
+from kschedctl.simulation.eviction.drain_requests import DrainRefusal, DrainRequests
+from kschedctl.simulation.nodes.lifecycle import shutdown_mode
+from kschedctl.simulation.pods.tracked_pod import Deletion, TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
 
 
 class DrainOptions(Struct, frozen=True):

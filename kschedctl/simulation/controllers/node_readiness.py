@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from kschedctl.objects.node import Node
 from kschedctl.objects.well_known import NOT_READY_TAINT
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.network_plugins import newly_networked_nodes
+from kschedctl.simulation.nodes.network_plugins import newly_networked_nodes
+from kschedctl.simulation.state.api_state import ApiState
 
 
 class NodeReadinessController(Controller):

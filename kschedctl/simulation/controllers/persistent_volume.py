@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from kschedctl.control_plane.scheduler.volumes.claims import is_fully_bound
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.pvc_binding import resolve_storage_class
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.volumes.pvc_binding import resolve_storage_class
 
 
 class PersistentVolumeController(Controller):

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from kschedctl.objects.node import Node
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, NodeDrainer, PodOnDrainedNode
-from kschedctl.simulation.nodes import remove_nodes
-from kschedctl.simulation.pool_move import PoolMove, RefusedEviction
+from kschedctl.simulation.nodes.lifecycle import remove_nodes
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.state.pool_move import PoolMove, RefusedEviction
 
 
 class PoolDrainer(Controller):

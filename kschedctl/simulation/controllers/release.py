@@ -15,23 +15,23 @@ from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.products.deploy_tools import FLUX, Phase
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.apply import apply_object, delete_old_pods, delete_workload
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.staged_rollout import apply_staged_workload
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.nodes import remove_nodes, shutdown_mode
-from kschedctl.simulation.operator_updates import apply_running_resource, delete_obsolete_budgets
-from kschedctl.simulation.pvc_binding import resolve_storage_class
-from kschedctl.simulation.run_state import AppliedWorkload
+from kschedctl.simulation.nodes.lifecycle import remove_nodes, shutdown_mode
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
-from kschedctl.sources.embedded_template import running_pods, staged_strategy
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.state.run_state import AppliedWorkload
+from kschedctl.simulation.volumes.pvc_binding import resolve_storage_class
+from kschedctl.simulation.workloads.apply import apply_object, delete_old_pods, delete_workload
+from kschedctl.simulation.workloads.operator_updates import apply_running_resource, delete_obsolete_budgets
+from kschedctl.sources.operators.embedded_template import running_pods, staged_strategy
 
 _APPLIED_IN_THEIR_STEP: Final = (
     Pod,

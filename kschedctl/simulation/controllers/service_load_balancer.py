@@ -10,9 +10,9 @@ from kschedctl.objects.core import Service
 from kschedctl.objects.meta import LabelSelector, ObjectMeta
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS, HostPortBalancer
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.apply import apply_object, delete_workload
 from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.workloads.apply import apply_object, delete_workload
 
 
 class ServiceLoadBalancer(Controller):

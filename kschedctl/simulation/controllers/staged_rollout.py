@@ -17,16 +17,16 @@ from kschedctl.objects.constraints import Affinity, PodAffinity, PodAffinityTerm
 from kschedctl.objects.meta import LabelSelector
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.deployment import DeploymentRollout
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.operator_updates import replaced_pods
-from kschedctl.simulation.replica_sets import pods_by_replica_set
-from kschedctl.simulation.replicas import create_missing_pods, delete_surplus_pods
-from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.stages import UnchangedNote
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.state.run_state import AppliedWorkload
 from kschedctl.simulation.store import pod_key
-from kschedctl.sources.embedded_template import StagedStrategy
+from kschedctl.simulation.workloads.operator_updates import replaced_pods
+from kschedctl.simulation.workloads.replica_sets import pods_by_replica_set
+from kschedctl.simulation.workloads.replicas import create_missing_pods, delete_surplus_pods
+from kschedctl.sources.operators.embedded_template import StagedStrategy
 
 _HASH_LABEL: Final = "rollouts-pod-template-hash"
 

@@ -21,12 +21,12 @@ from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, RolloutResult, RolloutWait, WorkloadRollout
-from kschedctl.simulation.replicas import create_missing_pods, sync_scaled_stateful_set
-from kschedctl.simulation.stateful_set_pods import StatefulSetPods, replica_shutdown_mode, sync_rules
+from kschedctl.simulation.state.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.store import Key, Store, pod_key
+from kschedctl.simulation.workloads.replicas import create_missing_pods, sync_scaled_stateful_set
+from kschedctl.simulation.workloads.stateful_set_pods import StatefulSetPods, replica_shutdown_mode, sync_rules
 
 
 class StatefulSetClaimController(Controller):

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.state.api_state import ApiState
 
 if TYPE_CHECKING:
     from kschedctl.simulation.informer import Informer

@@ -21,15 +21,15 @@ from kschedctl.control_plane.workloads import WorkloadKey, replica_count
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import container_requests
+from kschedctl.objects.pods.pod_requests import container_requests
 from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaRecommendation, VpaStatus
 from kschedctl.products.add_on_versions import VPA_COMPONENTS
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
-from kschedctl.simulation.nodes import shutdown_mode
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, is_healthy
+from kschedctl.simulation.nodes.lifecycle import shutdown_mode
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
 
 _EVICTING_MODES: Final = ("", "Auto", "Recreate")
@@ -68,7 +68,7 @@ def _has_same_spec(old: VerticalPodAutoscaler, new: VerticalPodAutoscaler) -> bo
     release = old.metadata.kschedctl_stored_by
     if not release or new.metadata.kschedctl_stored_by:
         return old.spec == new.spec
-    from kschedctl.sources.stored_fields import as_stored_by
+    from kschedctl.sources.snapshots.stored_fields import as_stored_by
 
     return old.spec == as_stored_by(release, new.spec)
 

@@ -17,8 +17,6 @@ from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaS
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.products.platforms import FARGATE_SCHEDULER
-from kschedctl.simulation.api_state import ApiState, ShutdownMode
-from kschedctl.simulation.apply import delete_old_pods, pods_left_to_roll
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.daemon_set import DaemonSetRollout, delete_excess_pods
 from kschedctl.simulation.controllers.deployment import DeploymentRollout
@@ -26,13 +24,15 @@ from kschedctl.simulation.controllers.rollout import RecreateRollout, RolloutRes
 from kschedctl.simulation.controllers.staged_rollout import start_staged_rollout
 from kschedctl.simulation.controllers.stateful_set import StatefulSetRollout, StatefulSetScaleDown
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.nodes import shutdown_mode
-from kschedctl.simulation.replica_sets import scale_proportionally
-from kschedctl.simulation.replicas import create_expansion, create_missing_pods, delete_surplus_pods
-from kschedctl.simulation.run_state import AppliedWorkload
-from kschedctl.simulation.stateful_set_pods import StatefulSetPods
+from kschedctl.simulation.nodes.lifecycle import shutdown_mode
+from kschedctl.simulation.state.api_state import ApiState, ShutdownMode
+from kschedctl.simulation.state.run_state import AppliedWorkload
 from kschedctl.simulation.store import pod_key
-from kschedctl.sources.embedded_template import running_pods, staged_strategy
+from kschedctl.simulation.workloads.apply import delete_old_pods, pods_left_to_roll
+from kschedctl.simulation.workloads.replica_sets import scale_proportionally
+from kschedctl.simulation.workloads.replicas import create_expansion, create_missing_pods, delete_surplus_pods
+from kschedctl.simulation.workloads.stateful_set_pods import StatefulSetPods
+from kschedctl.sources.operators.embedded_template import running_pods, staged_strategy
 
 
 class WorkloadController(Controller):

@@ -13,10 +13,10 @@ from kschedctl.control_plane.scheduler.queue.timeline_entries import ACTIONS, de
 from kschedctl.errors import InputError, KschedError, Place, UnsupportedError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.content import Input
-from kschedctl.sources.document import Document, load_documents, raise_all
-from kschedctl.sources.spreadsheet import is_spreadsheet, read_rows
-from kschedctl.sources.unknown_fields import unknown_field_text
+from kschedctl.sources.files.content import Input
+from kschedctl.sources.parsing.document import Document, load_documents, raise_all
+from kschedctl.sources.parsing.spreadsheet import is_spreadsheet, read_rows
+from kschedctl.sources.validation.unknown_fields import unknown_field_text
 
 KIND: Final = "Arrivals"
 _TIME_FIELDS: Final = ("at", "end", "duration")

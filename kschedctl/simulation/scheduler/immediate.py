@@ -8,11 +8,11 @@ from typing import Any
 
 from kschedctl.control_plane.scheduler.cycle.apply_decision import update_nomination_after_failure
 from kschedctl.control_plane.scheduler.cycle.decision import Outcome
-from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.informer import Informer
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop
-from kschedctl.simulation.scheduling_cycle import CycleResult, nominated_candidate, run_cycle
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.scheduler.scheduling_cycle import CycleResult, nominated_candidate, run_cycle
+from kschedctl.simulation.state.api_state import ApiState, ShutdownMode
 
 
 def record_cycle(api_state: ApiState, tracked_pod: TrackedPod, cycle_result: CycleResult) -> None:

@@ -14,7 +14,7 @@ from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.control_plane.scheduler.queue.event_log import RunEvent
 from kschedctl.observer import SILENT, Observer
 from kschedctl.simulation.informer import Informer
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 
 DecisionInspector = Callable[[Decision], Any]
 """Extracts what a report needs from a decision, before the cluster changes again."""

@@ -23,15 +23,15 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.simulation.apply import apply_object, delete_workload
 from kschedctl.simulation.informer import Informer
-from kschedctl.simulation.nodes import add_nodes, remove_nodes
+from kschedctl.simulation.nodes.lifecycle import add_nodes, remove_nodes
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.scheduler.arrivals import Arrival
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.simulation.workloads.apply import apply_object, delete_workload
 
 _NANOSECONDS: Final = 1_000_000_000
 

@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.sources.embedded_template import BadValueError, EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import BadValueError, EmbeddedTemplate
 from kschedctl.sources.operators.templates import (
     REQUIRED_AFFINITY_FIELD,
     claim_volume,

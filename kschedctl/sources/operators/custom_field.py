@@ -9,9 +9,9 @@ from msgspec import Struct
 
 from kschedctl.objects.quantity import QuantityError, parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaimSpec
-from kschedctl.sources.embedded_template import BadValueError, parse_pod_count
-from kschedctl.sources.line_map import FieldPath, path_text
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.operators.embedded_template import BadValueError, parse_pod_count
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
 
 _MAX_GROUPS: Final = 1_000
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import RollingUpdateDeployment
-from kschedctl.sources.embedded_template import EmbeddedTemplate, StagedStrategy
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate, StagedStrategy
 from kschedctl.sources.operators.templates import template_at
 
 

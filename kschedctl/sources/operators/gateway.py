@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from kschedctl.products.gateway_classes import GATEWAY_IMPLEMENTATIONS
-from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.templates import container
 
 

@@ -7,8 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.templates import (
     claim_volume,
     resource_name,

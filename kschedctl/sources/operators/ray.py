@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.templates import container, resource_name, template_at, with_labels, with_spec
 
 _AUTOSCALER: Final = {side: {"cpu": "500m", "memory": "512Mi"} for side in ("requests", "limits")}

@@ -7,10 +7,10 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.cloudnative_pg import postgres_cluster
 from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.deployments import clone_set, rollout
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.gateway import gateway
 from kschedctl.sources.operators.job_set import job_set
 from kschedctl.sources.operators.knative import revision

@@ -12,13 +12,13 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.phrases import format_names
-from kschedctl.sources.embedded_template import BadValueError
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import BadValueError
 from kschedctl.sources.operators.row_pods import PLACEMENT_FIELDS, main_resources, written_template
 from kschedctl.sources.operators.row_values import RowScope
+from kschedctl.sources.parsing.line_map import FieldPath
 
 _SELECTING_KEYS: Final = ("at", "each", "when")
 _ENVELOPE: Final = ("apiVersion", "kind", "metadata", "status")

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
+from kschedctl.objects.patches.strategic_merge import StrategicMergeError, strategic_merge
 from kschedctl.objects.quantity import ZERO, parse_quantity
-from kschedctl.objects.strategic_merge import StrategicMergeError, strategic_merge
-from kschedctl.sources.embedded_template import BadValueError
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import BadValueError
 from kschedctl.sources.operators.row_values import RowScope
 from kschedctl.sources.operators.templates import REQUIRED_AFFINITY_FIELD
 

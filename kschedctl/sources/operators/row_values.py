@@ -10,12 +10,12 @@ from typing import Any, Final
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.objects.json_patch import split_pointer
-from kschedctl.sources.embedded_template import BadValueError
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.objects.patches.json_patch import split_pointer
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import BadValueError
 from kschedctl.sources.operators.templates import deep_merge, resource_name
-from kschedctl.sources.untyped_data import mapping_at, value_at
+from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.untyped_data import mapping_at, value_at
 
 _POINTER: Final = re.compile(r"(\$[a-z]*|(?=/))(/.*)?")
 _PLACEHOLDER: Final = re.compile(r"\{([$/][^{}]*)\}")

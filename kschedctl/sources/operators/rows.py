@@ -11,11 +11,10 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError, Place
 from kschedctl.objects.kueue import QUEUE_LABEL
-from kschedctl.objects.phrases import format_names
-from kschedctl.sources.embedded_template import PLACEHOLDER_PATH, EmbeddedTemplate, StagedStrategy
-from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.deployments import rolling_limits
+from kschedctl.sources.operators.embedded_template import PLACEHOLDER_PATH, EmbeddedTemplate, StagedStrategy
 from kschedctl.sources.operators.row_gaps import applies, is_switched_off, mark_as_read, row_gaps
 from kschedctl.sources.operators.row_pods import (
     PLACEMENT_FIELDS,
@@ -26,6 +25,7 @@ from kschedctl.sources.operators.row_pods import (
 )
 from kschedctl.sources.operators.row_values import RowScope
 from kschedctl.sources.operators.templates import claim_volume, container, resource_name, with_spec
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
 
 _POD_FIELD: Final = re.compile(
     "|".join(PLACEMENT_FIELDS) + "|resources|replicas|instances|count|containers|initContainers|sidecars|podTemplate"

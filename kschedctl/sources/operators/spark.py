@@ -13,10 +13,10 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.sources.embedded_template import BadValueError, EmbeddedTemplate
-from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import BadValueError, EmbeddedTemplate
 from kschedctl.sources.operators.templates import deep_merge, resource_name, with_labels, with_spec
+from kschedctl.sources.parsing.line_map import FieldPath
 
 _MEMORY: Final = re.compile(r"([0-9]{1,15})\s*([kmgt]?)(b?)", re.IGNORECASE | re.ASCII)
 _MEBIBYTES: Final = {"b": 1 / 1024**2, "k": 1 / 1024, "m": 1, "g": 1024, "t": 1024**2}

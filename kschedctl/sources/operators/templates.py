@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.sources.embedded_template import BadValueError, EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
+from kschedctl.sources.operators.embedded_template import BadValueError, EmbeddedTemplate
 
 REQUIRED_AFFINITY_FIELD: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 

@@ -11,7 +11,7 @@ from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags, spl
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, AutoscalerConfigMap, resolve_priorities
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION, GroupMatcher
+from kschedctl.objects.nodes.node_group_members import NODE_GROUP_ANNOTATION, GroupMatcher
 from kschedctl.sources.redaction.values import RedactionScope
 
 

@@ -35,8 +35,8 @@ from kschedctl.objects import (
 from kschedctl.objects import meta as m
 from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
-from kschedctl.objects.karpenter_labels import ZONE_ID
 from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.nodes.karpenter_labels import ZONE_ID
 from kschedctl.objects.references import AUTOMATIC_NAMES, ObjectNames
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.platforms import OPENSHIFT

@@ -15,14 +15,14 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.usage import PodUsage, UsageSamples
-from kschedctl.sources.completeness import PARTIAL_INPUT
-from kschedctl.sources.pod_templates import fold_pods, unfold_pods
 from kschedctl.sources.redaction.cluster_autoscaler import with_resolved_groups
 from kschedctl.sources.redaction.derived_names import DerivedName
 from kschedctl.sources.redaction.names import NameCategory, NameCollector, NameMapper, NameReplacer
 from kschedctl.sources.redaction.rules import rewrite_object
 from kschedctl.sources.redaction.values import RedactionScope, uid
-from kschedctl.sources.snapshot import Header, Note, PodRow, RecordedOrigin, Snapshot
+from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
+from kschedctl.sources.snapshots.pod_templates import fold_pods, unfold_pods
+from kschedctl.sources.snapshots.snapshot import Header, Note, PodRow, RecordedOrigin, Snapshot
 
 NAMES = "names"
 """The `Header.redacted` entry for replaced names."""

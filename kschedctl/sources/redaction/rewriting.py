@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.sources.field_types import FieldType, field_types
+from kschedctl.sources.parsing.field_types import FieldType, field_types
 from kschedctl.sources.redaction.field_policy import FIELD_RULES, REFERENCES, unclassified_fields
 from kschedctl.sources.redaction.values import RedactionScope, object_name
 

@@ -16,7 +16,6 @@ from kschedctl.objects import (
     events,
     extensions,
     karpenter,
-    karpenter_labels,
     leases,
     platforms,
     pod_volumes,
@@ -27,9 +26,11 @@ from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.kinds import KIND_BY_TYPE, kind_of
-from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS
+from kschedctl.objects.nodes import karpenter_labels
+from kschedctl.objects.nodes.node_group_members import MACHINE_ANNOTATIONS
 from kschedctl.objects.references import ObjectNames
-from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
+from kschedctl.sources.applied.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
 from kschedctl.sources.redaction.cluster_autoscaler import redact_command
 from kschedctl.sources.redaction.rewriting import Rule, rewrite
 from kschedctl.sources.redaction.scheduler_configuration import redact_aks_scheduler
@@ -43,7 +44,6 @@ from kschedctl.sources.redaction.values import (
     scheduler_name,
     uid,
 )
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 
 _DROPPED_ANNOTATIONS: Final = (
     "scheduler.alpha.kubernetes.io/",

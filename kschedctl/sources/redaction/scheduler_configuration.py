@@ -8,8 +8,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kschedctl.objects import platforms
-from kschedctl.sources.auxiliary_objects import embedded_configuration
 from kschedctl.sources.redaction.values import RedactionScope, label_value, node_name, scheduler_name
+from kschedctl.sources.validation.auxiliary_objects import embedded_configuration
 
 _KEPT_CONFIGURATION_FIELDS: Final = frozenset(
     {"apiVersion", "kind", "name", "type", "key", "operator", "ignoredResources", "ignoredResourceGroups"}

@@ -8,16 +8,17 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects import karpenter_labels, kueue
+from kschedctl.objects import kueue
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.kinds import Kind, RedactedName
-from kschedctl.objects.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION, with_container_names
-from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
+from kschedctl.objects.nodes import karpenter_labels
+from kschedctl.objects.nodes.node_group_members import NODE_GROUP_ANNOTATION
+from kschedctl.objects.pods.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION, with_container_names
 from kschedctl.products import platforms
 from kschedctl.products.operator_budgets import LIFTED_BUDGETS
 from kschedctl.products.pod_controllers import GANG_ANNOTATION_KEYS
 from kschedctl.products.sidecar_injectors import INJECTION_LABELS
-from kschedctl.sources.kept_annotations import NODE_SELECTOR_ANNOTATIONS
+from kschedctl.sources.applied.kept_annotations import NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.names import NameCategory, NameMapper
 
 _CATEGORY_BY_KIND: Final = {

@@ -14,14 +14,14 @@ from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.control_plane.workloads.limits import SUPPORTED_PODS
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply
 from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES
-from kschedctl.simulation.new_pods import NewPods
-from kschedctl.simulation.nodes import start_nodes
+from kschedctl.simulation.nodes.lifecycle import start_nodes
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.single_pods.new_pods import NewPods
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.capacity.headroom import Headroom, without_headroom
 
 _FIRST_BATCH: Final = 128

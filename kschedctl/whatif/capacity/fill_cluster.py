@@ -22,19 +22,19 @@ from kschedctl.objects.kueue import LocalQueue, is_queued
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.apply import apply_object, apply_without_pods
 from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply, fill_cluster
 from kschedctl.simulation.bulk.pod_limit import total_allocatable_pods
 from kschedctl.simulation.controllers.gate_owners import without_foreign_gates
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.pod_groups import is_scheduled_as_group
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.quota import ExceededLimit
 from kschedctl.simulation.scheduler.loop import DecisionInspector
+from kschedctl.simulation.scheduler.pod_groups import is_scheduled_as_group
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import refusal_reason
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.workloads.apply import apply_object, apply_without_pods
 from kschedctl.whatif.capacity.autoscaler_growth import ClusterGrowth
 from kschedctl.whatif.capacity.headroom import Headroom, ReserveHeadroom, without_headroom
 from kschedctl.whatif.capacity.node_count import fewest_nodes

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node, allocatable_of
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import Quantity, QuantityError, parse_quantity
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Assumption
 
 _PERCENTAGE = re.compile(r"[0-9]{1,9}(\.[0-9]{1,6})?%")

@@ -13,7 +13,7 @@ from kschedctl.control_plane.workloads.replica_sets import current_replica_set
 from kschedctl.control_plane.workloads.workload import ReplicatedWorkload
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.simulation.session import Session
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.replicas import ReplicaSource
 
 

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
 from kschedctl.errors import UsageError
-from kschedctl.objects.phrases import format_names
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Change
 
 

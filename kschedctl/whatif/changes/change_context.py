@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import FailMode, RolloutMode
-from kschedctl.sources.paths import check_input_path
+from kschedctl.sources.loading.paths import check_input_path
 from kschedctl.whatif.changes.changes import Patch
 from kschedctl.whatif.changes.object_changes import StrategicPatch
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import to_document
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.quantity import ZERO, is_quantity, parse_quantity
 from kschedctl.objects.well_known import ZONE
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 from kschedctl.whatif.changes import change_parsers as parsers
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
 from kschedctl.whatif.changes.change_context import ChangeContext

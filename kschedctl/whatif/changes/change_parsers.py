@@ -14,8 +14,8 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.name_validation import label_key_problems, label_value_problems
 from kschedctl.objects.node import Taint
 from kschedctl.simulation.modes import ReplicaMode
-from kschedctl.sources.document import load_documents
 from kschedctl.sources.node_templates import load_nodes_with_drivers
+from kschedctl.sources.parsing.document import load_documents
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.changes import (
     AddNode,

@@ -26,19 +26,25 @@ from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node_selection import select_nodes
+from kschedctl.objects.nodes.node_selection import select_nodes
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from kschedctl.simulation.agents.new_nodes import drop_missing_hardware
-from kschedctl.simulation.api_state import ApiState, ShutdownMode
-from kschedctl.simulation.apply import delete_workload
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
-from kschedctl.simulation.node_edits import with_allocatable, with_cordon, with_label, with_taint, without_taint
-from kschedctl.simulation.nodes import add_nodes, evict_intolerant_pods, fail_domain, remove_nodes, shutdown_mode
-from kschedctl.simulation.replicas import is_in_rollout, resume_controller, scale
+from kschedctl.simulation.nodes.agents.new_nodes import drop_missing_hardware
+from kschedctl.simulation.nodes.lifecycle import (
+    add_nodes,
+    evict_intolerant_pods,
+    fail_domain,
+    remove_nodes,
+    shutdown_mode,
+)
+from kschedctl.simulation.nodes.node_edits import with_allocatable, with_cordon, with_label, with_taint, without_taint
+from kschedctl.simulation.state.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.workloads.apply import delete_workload
+from kschedctl.simulation.workloads.replicas import is_in_rollout, resume_controller, scale
 from kschedctl.whatif.changes.patch_formats import with_merge_patch
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
 from kschedctl.whatif.changes.targets import (

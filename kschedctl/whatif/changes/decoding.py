@@ -12,14 +12,14 @@ from kschedctl.control_plane.admission.validation.workloads import workload_prob
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.errors import InputError, InputErrors, UsageError
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.strategic_merge import is_directive
-from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.objects.patches.strategic_merge import is_directive
 from kschedctl.sources.load import LoadedObjects, load
-from kschedctl.sources.unknown_fields import unknown_fields
+from kschedctl.sources.operators.embedded_template import embedded_template_path
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.validation.unknown_fields import unknown_fields
 
 if TYPE_CHECKING:
-    from kschedctl.sources.custom_workloads import PodTemplates
+    from kschedctl.sources.operators.custom_workloads import PodTemplates
 
 
 class InvalidWriteError(UsageError):

@@ -9,13 +9,13 @@ from kschedctl.control_plane.apiserver.partial_document import PartialDocument
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.errors import Place
+from kschedctl.objects.digests.template_digest import normalized
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.strategic_merge import merge_key
-from kschedctl.objects.template_digest import normalized
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.run_state import DroppedFields
-from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.objects.patches.strategic_merge import merge_key
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.state.run_state import DroppedFields
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
 from kschedctl.whatif.changes.known_fields import has_whole_template
 
 

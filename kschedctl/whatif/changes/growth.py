@@ -25,15 +25,15 @@ from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import ObjectMeta, TopLevel
-from kschedctl.objects.node_selection import did_you_mean, parse_selector
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.nodes.node_selection import did_you_mean, parse_selector
 from kschedctl.objects.selectors import Selector, lenient_selector
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.products.platforms import is_system_component
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
-from kschedctl.simulation.replicas import scale
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.workloads.replicas import scale
 from kschedctl.whatif.beyond_help import spare_disks
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_parsers import MalformedChangeError, parse_reference

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from typing import Final
 
-from kschedctl.objects.json_patch import Operation
+from kschedctl.objects.patches.json_patch import Operation
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 

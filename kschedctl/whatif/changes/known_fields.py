@@ -18,8 +18,9 @@ from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.control_plane.workloads.replica_sets import CHANGED_DIGEST
 from kschedctl.control_plane.workloads.workload import pod_template, with_template
 from kschedctl.objects.apps import Deployment, StatefulSet
-from kschedctl.objects.field_digests import APP_ARMOR, APPLIED_VALUES, with_field_digests
-from kschedctl.objects.json_patch import pointer, to_document, value_at
+from kschedctl.objects.digests.field_digests import APP_ARMOR, APPLIED_VALUES, with_field_digests
+from kschedctl.objects.digests.security_fields import security_fields, security_template
+from kschedctl.objects.digests.template_digest import CONTAINER_LISTS, compute_digest, ignored_fields
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import (
     ManifestPodSpec,
@@ -31,13 +32,12 @@ from kschedctl.objects.manifest_spec import (
     without_manifest,
 )
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import pointer, to_document, value_at
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.references import required_references, stored_form
-from kschedctl.objects.security_fields import security_fields, security_template
-from kschedctl.objects.template_digest import CONTAINER_LISTS, compute_digest, ignored_fields
-from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
-from kschedctl.sources.line_map import FieldPath, path_text
-from kschedctl.sources.untyped_data import mapping_at, overlay
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.parsing.untyped_data import mapping_at, overlay
+from kschedctl.sources.recorded.cluster_autoscaler import with_autoscaler_command
 
 _REFERRING_FIELDS: Final = frozenset(
     ("envFrom", "valueFrom", "configMapKeyRef", "secretKeyRef", "configMap", "secret", "projected")

@@ -16,22 +16,22 @@ from kschedctl.control_plane.workloads.replica_sets import with_changed_template
 from kschedctl.control_plane.workloads.workload import replica_count
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import Job, StatefulSet
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.loss import ChangeLoss, LossKind, at_the_cost_of, loss_sentences
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.apply import apply_object
+from kschedctl.objects.reporting.loss import ChangeLoss, LossKind, at_the_cost_of, loss_sentences
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.simulation.controllers.release import install_release
 from kschedctl.simulation.controllers.workloads import WorkloadController
-from kschedctl.simulation.losses import lost_claims, lost_work, outages
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.stateful_set_pods import StatefulSetPods
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.state.losses import lost_claims, lost_work, outages
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.workloads.apply import apply_object
+from kschedctl.simulation.workloads.stateful_set_pods import StatefulSetPods
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 

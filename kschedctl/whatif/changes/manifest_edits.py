@@ -16,10 +16,10 @@ from kschedctl.control_plane.workloads.workload import ReplicatedWorkload, repli
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import Job
 from kschedctl.objects.meta import TopLevel
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.apply import apply_without_pods
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.workloads.apply import apply_without_pods
 from kschedctl.whatif.changes.changes import Change, Patch, Prioritize, Scale
 from kschedctl.whatif.changes.growth import Grow, GrowingWorkload
 from kschedctl.whatif.changes.object_changes import DefinitionPatch, JsonPatch

@@ -20,15 +20,15 @@ from kschedctl.control_plane.workloads.release import Release
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import Operation, apply_patch
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import FieldOwnership, TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import Operation, apply_patch
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.products.deploy_tools import DEPLOY_TOOLS, RELEASE_LABEL
-from kschedctl.sources.applied_fields import mergeable_fields
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.applied.applied_fields import mergeable_fields
+from kschedctl.sources.parsing.untyped_data import mapping_at
 from kschedctl.whatif.changes.decoding import decode_manifest
 from kschedctl.whatif.changes.known_fields import known_document
 

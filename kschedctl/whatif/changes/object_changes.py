@@ -16,18 +16,18 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet, names_of, with_marks_of
 from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import Operation
 from kschedctl.objects.references import ObjectNames, object_names
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.workloads.apply import apply_object
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.namespacing import with_default_namespace
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.autoscaler_changes import AutoscalerChange
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.decoding import check_field_names, check_workload, decode_manifest, unknown_field_error
@@ -36,8 +36,8 @@ from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
 from kschedctl.whatif.changes.writes import write_request
 
 if TYPE_CHECKING:
-    from kschedctl.sources.custom_workloads import PodTemplates
-    from kschedctl.sources.unknown_fields import UnknownField
+    from kschedctl.sources.operators.custom_workloads import PodTemplates
+    from kschedctl.sources.validation.unknown_fields import UnknownField
 
 
 class DefinitionPatch(Change):

@@ -10,13 +10,19 @@ from msgspec import Struct
 
 from kschedctl.control_plane.apiserver.partial_document import PartialDocument, is_omitted
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import Operation, apply_operation, check_path, split_pointer
+from kschedctl.objects.digests.template_digest import CONTAINER_LISTS
 from kschedctl.objects.kinds import is_upstream_group
-from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.strategic_merge import DIRECTIVE, StrategicMergeError, is_directive, merge_key, strategic_merge
-from kschedctl.objects.template_digest import CONTAINER_LISTS
-from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.objects.patches.json_patch import Operation, apply_operation, check_path, split_pointer
+from kschedctl.objects.patches.merge_patch import merge_patch
+from kschedctl.objects.patches.strategic_merge import (
+    DIRECTIVE,
+    StrategicMergeError,
+    is_directive,
+    merge_key,
+    strategic_merge,
+)
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
 from kschedctl.whatif.changes.decoding import check_field_names
 
 _MAX_INDEX_DIGITS: Final = 3

@@ -14,21 +14,21 @@ from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.control_plane.workloads.workload import ReplicatedWorkload, key_of
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
-from kschedctl.objects.field_digests import with_field_digests
-from kschedctl.objects.json_patch import add_op, apply_patch
+from kschedctl.objects.digests.field_digests import with_field_digests
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import add_op, apply_patch
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.apply import apply_object
-from kschedctl.simulation.disruption_budgets import update_pdb
+from kschedctl.simulation.eviction.disruption_budgets import update_pdb
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.sources.auxiliary_objects import auxiliary_problems
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.quantities import QuantityCheck, quantity_message
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.workloads.apply import apply_object
+from kschedctl.sources.parsing.line_map import path_text
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.parsing.untyped_data import mapping_at
+from kschedctl.sources.validation.auxiliary_objects import auxiliary_problems
+from kschedctl.sources.validation.quantities import QuantityCheck, quantity_message
 from kschedctl.whatif.changes.decoding import check_workload
 from kschedctl.whatif.changes.known_fields import has_whole_template, known_document, with_summaries, without_summaries
 from kschedctl.whatif.changes.patch_formats import Original, Patcher

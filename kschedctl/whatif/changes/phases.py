@@ -10,9 +10,9 @@ from collections.abc import Iterable, Sequence
 from itertools import islice
 
 from kschedctl.errors import UsageError
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.pods.tracked_pod import FreedBy
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import FreedBy
 from kschedctl.whatif.changes.changes import AddNode, Assumption, Change, Transition
 
 

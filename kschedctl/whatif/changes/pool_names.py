@@ -13,15 +13,15 @@ from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import GroupMatcher
-from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.node_selection import did_you_mean
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.nodes.node_group_members import GroupMatcher
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_selection import did_you_mean
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.well_known import HOSTNAME, OS
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.nodes import lasting_taints
+from kschedctl.simulation.nodes.lifecycle import lasting_taints
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane, unschedulable_reason
 
 UNNAMED_POOL: Final = "<none>"

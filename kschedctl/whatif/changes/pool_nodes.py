@@ -15,18 +15,18 @@ from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_
 from kschedctl.control_plane.workloads.daemon_set import matches_node
 from kschedctl.control_plane.workloads.uneven_labels import required_labels, uneven_labels
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeSpec
-from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.node_pools import node_pool, pool_or_instance_type
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.well_known import ARCH, HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS
 from kschedctl.products.node_types import is_machine_label
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.attachments import host_data_volume, local_volumes_by_node
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.nodes import add_nodes, daemon_pods, lasting_taints, replace_hardware
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.nodes.lifecycle import add_nodes, daemon_pods, lasting_taints, replace_hardware
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.volumes.attachments import host_data_volume, local_volumes_by_node
 from kschedctl.whatif.changes.pool_names import pool_members
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
 from kschedctl.whatif.changes.utilization import unschedulable_reason

@@ -29,12 +29,12 @@ from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node, Taint, allocatable_of
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.node_selection import did_you_mean, select_nodes
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.node_selection import did_you_mean, select_nodes
+from kschedctl.objects.pods.pod_requests import EPHEMERAL_STORAGE
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.well_known import ARCH, INSTANCE_TYPE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.node_types import RESERVATIONS, architecture_of, is_machine_label, machine_label_row

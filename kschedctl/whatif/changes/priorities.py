@@ -15,8 +15,8 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import ManifestPodSpec, with_pod_spec
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.text.phrases import format_names
 
 _T = TypeVar("_T", bound=TopLevel)
 

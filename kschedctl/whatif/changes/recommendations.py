@@ -22,18 +22,18 @@ from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import add_op, to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import RawQuantity
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.patches.json_patch import add_op, to_document
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import parse_quantities
+from kschedctl.objects.pods.pod_requests import parse_quantities
 from kschedctl.objects.quantity import ZERO, parse_quantity
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaUpdatePolicy
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.vpa_updater import vpas_by_precedence
-from kschedctl.sources.krr import KrrScan, ResourceValues
-from kschedctl.sources.missing_kinds import UNAVAILABLE
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.sources.recorded.krr import KrrScan, ResourceValues
+from kschedctl.sources.snapshots.missing_kinds import UNAVAILABLE
 
 _Resize = Callable[[PodSpec], PodSpec]
 _HINT_BY_REASON = {

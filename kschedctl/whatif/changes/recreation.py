@@ -9,14 +9,14 @@ from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.control_plane.workloads.release import Release
 from kschedctl.control_plane.workloads.workload import user_facing_key, workload_key
 from kschedctl.errors import UsageError
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.pods.tracked_pod import FreedBy
 from kschedctl.simulation.stages import DeletionNote
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import FreedBy
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.targets import find_object_or_none
 

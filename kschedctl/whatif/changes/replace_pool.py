@@ -8,9 +8,9 @@ from dataclasses import dataclass, field, replace
 from typing import Final, Literal
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.node_edits import with_cordon
+from kschedctl.objects.text.phrases import format_names, plural
+from kschedctl.simulation.nodes.node_edits import with_cordon
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change, Transition
 
@@ -45,7 +45,7 @@ class ReplacePool(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        from kschedctl.simulation.pool_move import PoolMove  # slow to import
+        from kschedctl.simulation.state.pool_move import PoolMove  # slow to import
         from kschedctl.whatif.changes.pool_nodes import PoolNodes, zone_of
         from kschedctl.whatif.changes.pool_types import PoolTypes
 

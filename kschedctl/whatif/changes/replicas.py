@@ -16,8 +16,8 @@ from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.replacement import replacement_pod
+from kschedctl.simulation.pods.replacement import replacement_pod
+from kschedctl.simulation.state.api_state import ApiState
 
 
 class ReplicaSource(Struct, frozen=True):

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kschedctl.control_plane.workloads.right_sizing import RightSizing
 from kschedctl.errors import UsageError
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.changes import Change, Transition
 from kschedctl.whatif.changes.object_changes import JsonPatch
 
 if TYPE_CHECKING:
-    from kschedctl.sources.krr import KrrScan
+    from kschedctl.sources.recorded.krr import KrrScan
 
 VPA_SOURCE: Final = "vpa"
 
@@ -39,7 +39,7 @@ class RightSize(Change):
 
     def __post_init__(self) -> None:
         if self.source != VPA_SOURCE:
-            from kschedctl.sources.krr import read_krr
+            from kschedctl.sources.recorded.krr import read_krr
 
             source = os.fspath(self.source) if isinstance(self.source, os.PathLike) else self.source
             object.__setattr__(self, "_scans", read_krr(source))

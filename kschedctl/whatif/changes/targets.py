@@ -10,11 +10,17 @@ from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_selection import ALL_NODES, did_you_mean, match_node_name, parse_selector, select_nodes
-from kschedctl.objects.phrases import format_names
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.objects.nodes.node_selection import (
+    ALL_NODES,
+    did_you_mean,
+    match_node_name,
+    parse_selector,
+    select_nodes,
+)
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
-from kschedctl.sources.missing_kinds import are_nodes_forbidden, forbidden_nodes_error
+from kschedctl.sources.snapshots.missing_kinds import are_nodes_forbidden, forbidden_nodes_error
 
 __all__ = [
     "ALL_NODES",

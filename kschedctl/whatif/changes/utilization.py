@@ -17,11 +17,11 @@ import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
-from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
+from kschedctl.objects.go.semantics import INT64_MAX, INT64_MIN
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
-from kschedctl.objects.units import format_resource_amount, format_sums
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.text.units import format_resource_amount, format_sums
 from kschedctl.objects.well_known import BETA_ZONE, CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
 
 PODS = "pods"

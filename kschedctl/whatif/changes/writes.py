@@ -9,7 +9,7 @@ from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 
 
 def write_request(world: ApiState, obj: TopLevel, old: TopLevel | None, **fields: Any) -> AdmissionRequest:

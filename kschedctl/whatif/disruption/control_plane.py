@@ -10,10 +10,10 @@ from kschedctl.control_plane.workloads.controllers import is_static_pod
 from kschedctl.control_plane.workloads.daemon_set import matches_node
 from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.objects.node import Node, is_unreachable
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import TrackedPod
 
 _ETCD: Final = "etcd"
 _COMPONENTS: Final = (_ETCD, "kube-apiserver", "kube-controller-manager", "kube-scheduler")

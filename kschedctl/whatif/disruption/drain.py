@@ -14,19 +14,19 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.tolerations import tolerates
+from kschedctl.objects.pods.tolerations import tolerates
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, NodeDrainer, PodOnDrainedNode
-from kschedctl.simulation.disruption_budgets import PdbState
-from kschedctl.simulation.drain_requests import DrainRefusal, DrainRequests
+from kschedctl.simulation.eviction.disruption_budgets import PdbState
+from kschedctl.simulation.eviction.drain_requests import DrainRefusal, DrainRequests
 from kschedctl.simulation.modes import EffectsModel
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.volumes.attachments import blocked_by_volumes
 from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.disruption.control_plane import runs_on_each_control_plane_node

@@ -18,16 +18,16 @@ from kschedctl.control_plane.scheduler.framework.extension_points import Extensi
 from kschedctl.control_plane.workloads.uneven_labels import selects_by_name
 from kschedctl.control_plane.workloads.workload import WorkloadKey, is_scaled_to_zero
 from kschedctl.objects.karpenter import NodeClaim, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL, is_well_known
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL, is_well_known
 from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.selectors import matches_required_node_affinity
-from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Key
-from kschedctl.simulation.tracked_pod import TrackedPod
 
 _FILTERS: Final = ("NodeAffinity", "NodeResourcesFit", "TaintToleration")
 _RESOURCES: Final = ("cpu", "memory")

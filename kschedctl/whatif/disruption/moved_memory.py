@@ -9,7 +9,7 @@ from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import root_
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.pod_requests import MEMORY
+from kschedctl.objects.pods.pod_requests import MEMORY
 from kschedctl.objects.usage import PodUsage
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key

@@ -11,8 +11,8 @@ from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.losses import running_pods
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.simulation.state.losses import running_pods
 from kschedctl.whatif.changes.changes import FailDomain
 
 if TYPE_CHECKING:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import TERMINATION_GRACE, ApiState
 from kschedctl.simulation.controllers.node_drainer import DrainAction, drain_action
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.recorded.records import loaded_records
+from kschedctl.simulation.state.api_state import TERMINATION_GRACE, ApiState
 from kschedctl.simulation.store import pod_key
 
 

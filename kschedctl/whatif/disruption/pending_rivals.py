@@ -10,7 +10,7 @@ from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
 from kschedctl.control_plane.scheduler.plugins.resource_fast_path import ResourceTable
 from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.objects.node import Taint
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop

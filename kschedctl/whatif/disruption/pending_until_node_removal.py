@@ -10,7 +10,7 @@ from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.control_plane.scheduler.cycle.evaluation import evaluate_filters
 from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.nodes.lifecycle import remove_nodes
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.drain import DrainSimulation

@@ -38,15 +38,15 @@ from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, pod
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.simulation.api_state import ShutdownMode
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets, selector_keys
-from kschedctl.simulation.drain_requests import DrainRequests
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, selector_keys
+from kschedctl.simulation.eviction.drain_requests import DrainRequests
+from kschedctl.simulation.eviction.operator_budgets import lifting_rule
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, shutdown_mode, tolerates_forever
-from kschedctl.simulation.operator_budgets import lifting_rule
+from kschedctl.simulation.nodes.lifecycle import UNREACHABLE_NO_EXECUTE, shutdown_mode, tolerates_forever
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.state.api_state import ShutdownMode
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.whatif.disruption.crowding import Crowding
 from kschedctl.whatif.disruption.feasible_nodes import (

@@ -12,19 +12,19 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.control_plane.workloads.workload import WorkloadKey
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.products.pod_controllers import belongs_to_node
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, PodOnDrainedNode
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.nodes import add_nodes, remove_nodes
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.nodes.lifecycle import add_nodes, remove_nodes
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.disruption.control_plane import excludes_its_like
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool

@@ -18,15 +18,15 @@ from kschedctl.control_plane.autoscaling.karpenter.resources import (
 )
 from kschedctl.control_plane.autoscaling.results import AutoscalerName
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, NodeClaim, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.simulation.controllers.autoscaler_health import autoscaler_outage
 from kschedctl.simulation.controllers.karpenter import node_pool_types
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
 
 

@@ -13,7 +13,7 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.node import Node, allocatable_of
-from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.nodes.node_pools import node_pool
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.node_upgrades import GENERIC_STRATEGY, UPGRADE_STRATEGIES, UpgradeStrategy
 from kschedctl.whatif.changes.utilization import ZONE_KEYS

@@ -37,13 +37,13 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.sources.document import raise_all
-from kschedctl.sources.embedded_template import is_placeholder
-from kschedctl.sources.older_api_versions import OLDER_VERSIONS
+from kschedctl.sources.operators.embedded_template import is_placeholder
+from kschedctl.sources.parsing.document import raise_all
+from kschedctl.sources.validation.older_api_versions import OLDER_VERSIONS
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 if TYPE_CHECKING:
-    from kschedctl.sources.unknown_fields import UnknownField
+    from kschedctl.sources.validation.unknown_fields import UnknownField
 
 _POD_KINDS = {KIND_BY_TYPE[type_].kind: KIND_BY_TYPE[type_] for type_ in (Pod, *WORKLOAD_TYPES)}
 
@@ -142,10 +142,10 @@ class PodCandidates(Struct, frozen=True):
         if not self.other_objects and not self.generated_objects:
             return objects
         # A single pod needs none of these imports.
-        from kschedctl.simulation.api_state import ApiState
-        from kschedctl.simulation.apply import apply_without_pods
         from kschedctl.simulation.controllers.persistent_volume import PersistentVolumeController
         from kschedctl.simulation.simulator import Simulator
+        from kschedctl.simulation.state.api_state import ApiState
+        from kschedctl.simulation.workloads.apply import apply_without_pods
 
         api_state = ApiState(objects)
         for api_object in self.other_objects:

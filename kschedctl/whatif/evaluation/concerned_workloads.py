@@ -10,10 +10,10 @@ from kschedctl.objects.apps import Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.wording import describe_command
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.wording import describe_command
-from kschedctl.simulation.records import Records, pvc_names
+from kschedctl.simulation.recorded.records import Records, pvc_names
 from kschedctl.whatif.evaluation.references import named_object
 
 _Subject = PersistentVolumeClaim | PodDisruptionBudget

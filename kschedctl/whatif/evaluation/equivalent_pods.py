@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.objects.dra import DeviceClass
-from kschedctl.objects.pod_requests import is_extended_resource
+from kschedctl.objects.pods.pod_requests import is_extended_resource
 from kschedctl.simulation.session import Session
 
 

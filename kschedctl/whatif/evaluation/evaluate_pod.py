@@ -15,11 +15,11 @@ from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.cycle.decision import Decision
 from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.new_pods import NewPods
-from kschedctl.simulation.pod_groups import waits_for_group
-from kschedctl.simulation.replacement import replacement_pod
+from kschedctl.simulation.pods.replacement import replacement_pod
+from kschedctl.simulation.pods.tracked_pod import BlockedDecision
+from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session, as_unbound
-from kschedctl.simulation.tracked_pod import BlockedDecision
+from kschedctl.simulation.single_pods.new_pods import NewPods
 
 
 @contextmanager
@@ -44,7 +44,7 @@ def evaluate_pod(
                 remove_existing_pod(session, session.find(new_pod.namespace, new_pod.name))
         if is_gang and (isinstance(pod, Pod) or not pod.pod.node_name):
             # Import the group cycle only when it is needed.
-            from kschedctl.simulation.group_cycle import evaluate_member, evaluate_new_member
+            from kschedctl.simulation.single_pods.group_cycle import evaluate_member, evaluate_new_member
 
             if isinstance(pod, Pod):
                 decision_context = evaluate_new_member(session, pod, new_pods or ())

@@ -13,11 +13,11 @@ from kschedctl.control_plane.scheduler.cycle.decision import Decision
 from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.control_plane.workloads.controllers import is_static_pod
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.simulation.replacement import running_pod
-from kschedctl.simulation.scheduling_cycle import nominated_candidate
+from kschedctl.simulation.pods.replacement import running_pod
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, PreemptedPod, TrackedPod
+from kschedctl.simulation.scheduler.scheduling_cycle import nominated_candidate
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod
 
 
 class VictimOutcome(StrEnum):

@@ -15,8 +15,8 @@ from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import join_with_or
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 

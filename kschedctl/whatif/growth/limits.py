@@ -12,13 +12,13 @@ from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import has
 from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups import node_capacity
 from kschedctl.control_plane.autoscaling.results import AutoscalerName
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod_requests import parse_quantities, to_resource_units
-from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.launch_failures import group_failure, node_pool_failures
-from kschedctl.simulation.records import loaded_records
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.pods.pod_requests import parse_quantities, to_resource_units
+from kschedctl.objects.reporting.report_object import ReportObject, doc
+from kschedctl.simulation.recorded.launch_failures import group_failure, node_pool_failures
+from kschedctl.simulation.recorded.records import loaded_records
+from kschedctl.simulation.state.api_state import ApiState
 
 NODES: Final = "nodes"
 

@@ -15,9 +15,9 @@ from kschedctl.control_plane.scheduler.framework.extension_points import Extensi
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.pod import PodSpec
 from kschedctl.products.placeholder_pods import is_placeholder
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.growth import GrowingWorkload
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.simulate import SimulationResult

@@ -16,9 +16,9 @@ from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterSto
 from kschedctl.control_plane.scheduler.volumes.csi_nodes import NO_LIMIT
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import parse_quantities, to_resource_units
+from kschedctl.objects.pods.pod_requests import parse_quantities, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.placeholder_pods import is_placeholder

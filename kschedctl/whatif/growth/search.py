@@ -19,9 +19,9 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import POD_CONF
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.observer import SILENT, Observer
 from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.growth import MAX_GROWTH, Grow
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.cuts import OrderBudget

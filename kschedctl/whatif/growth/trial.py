@@ -12,8 +12,8 @@ from kschedctl.control_plane.admission.rejection import AdmissionRejection
 from kschedctl.control_plane.apiserver.request import Refused
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.workloads.workload import WorkloadKey, workload_key
-from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason

@@ -21,8 +21,8 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import lenient_selector
-from kschedctl.simulation.disruption_budgets import SYNC_FAILED, counted_status
-from kschedctl.simulation.records import RETRY_GRACE, Records
+from kschedctl.simulation.eviction.disruption_budgets import SYNC_FAILED, counted_status
+from kschedctl.simulation.recorded.records import RETRY_GRACE, Records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 

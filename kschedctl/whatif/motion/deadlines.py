@@ -10,7 +10,7 @@ from kschedctl.control_plane.workloads.release import is_hook
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.timing import Timing
+from kschedctl.simulation.state.timing import Timing
 
 
 def timing_of(release: ManifestSet) -> Timing:

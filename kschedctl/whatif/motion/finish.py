@@ -21,22 +21,22 @@ from kschedctl.objects.core import Namespace, PodDisruptionBudget
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.taint_roles import is_status_taint
 from kschedctl.objects.pod import Pod, PodStatus
-from kschedctl.objects.taint_roles import is_status_taint
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.apply import delete_workload
-from kschedctl.simulation.exported_objects import with_current_size
-from kschedctl.simulation.lingering_pods import Lingering, stand_in_for
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.nodes.lifecycle import remove_nodes
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.pod_account import outlasts_eviction_in_quota
-from kschedctl.simulation.records import SILENT_GRACE, Records
-from kschedctl.simulation.replicas import resume_controller
-from kschedctl.simulation.run_state import AppliedWorkload
+from kschedctl.simulation.pods.lingering_pods import Lingering, stand_in_for
+from kschedctl.simulation.pods.tracked_pod import FreedBy
+from kschedctl.simulation.recorded.records import SILENT_GRACE, Records
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.state.exported_objects import with_current_size
+from kschedctl.simulation.state.run_state import AppliedWorkload
 from kschedctl.simulation.store import Key, Store, pod_key
-from kschedctl.simulation.tracked_pod import FreedBy
+from kschedctl.simulation.workloads.apply import delete_workload
+from kschedctl.simulation.workloads.replicas import resume_controller
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.motion.counts import following_pods
 from kschedctl.whatif.motion.first_attempts import FirstAttempts

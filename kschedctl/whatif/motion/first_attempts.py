@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.objects.pod import Pod, PodStatus
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.records import Records
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.whatif.waiting_pods import KeepPlaces

@@ -18,9 +18,9 @@ from kschedctl.control_plane.workloads.stateful_set import replicas_among
 from kschedctl.control_plane.workloads.workload import is_status_outdated, uses_on_delete_strategy
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import pod_requests
-from kschedctl.simulation.control_plane import is_unobserved
-from kschedctl.simulation.records import RETRY_GRACE, SILENT_GRACE, Records
+from kschedctl.objects.pods.pod_requests import pod_requests
+from kschedctl.simulation.recorded.control_plane_health import is_unobserved
+from kschedctl.simulation.recorded.records import RETRY_GRACE, SILENT_GRACE, Records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.missing_pods import desired_count

@@ -23,12 +23,12 @@ from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.workloads import workload_key
 from kschedctl.control_plane.workloads.release import Release
 from kschedctl.errors import UsageError
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.observer import SILENT, Observer
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.capacity.headroom import ReserveHeadroom
 from kschedctl.whatif.changes.changes import Delete, FailDomain, RemoveNode
 from kschedctl.whatif.node_planning import mix_proposals

@@ -20,12 +20,12 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.capacity.headroom import Headroom, ReserveHeadroom
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS, Utilization

@@ -12,9 +12,9 @@ from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.control_plane.workloads.controllers import is_recreated
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.products.pod_controllers import belongs_to_node
-from kschedctl.simulation.replacement import replacement_pod, running_pod
+from kschedctl.simulation.pods.replacement import replacement_pod, running_pod
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound
 from kschedctl.whatif.node_planning.node_fit import (

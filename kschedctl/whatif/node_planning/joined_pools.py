@@ -17,18 +17,18 @@ from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLab
 from kschedctl.control_plane.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.control_plane.scheduler.cache.mutation.platform_admission import detect_platform
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node, allocatable_of
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.well_known import ARCH
 from kschedctl.observer import Observer
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.node_types import RESERVATIONS
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.nodes import lasting_taints
+from kschedctl.simulation.nodes.lifecycle import lasting_taints
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL, pool_members, pool_rows
 from kschedctl.whatif.changes.pool_nodes import PoolNodes
 from kschedctl.whatif.changes.pool_types import PoolTypes, architecture

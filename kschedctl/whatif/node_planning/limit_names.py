@@ -6,7 +6,7 @@ from collections.abc import Container
 from typing import Final
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 
 _NAME_BY_CODE: Final = {
     CauseCode.TOO_MANY_PODS: "pod limit",

@@ -15,9 +15,9 @@ from kschedctl.control_plane.scheduler.cache.arrays import Ints
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.observer import SILENT, Observer
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.phases import with_new_nodes
 from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.objects.node import Node
-from kschedctl.simulation.agents.new_nodes import as_booted
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.nodes.agents.new_nodes import as_booted
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 
 

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem
 from kschedctl.whatif.node_planning.mix_proposals import remaining_node_allowance
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial

@@ -12,21 +12,21 @@ import msgspec
 from kschedctl.control_plane.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.errors import Place
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import node_pool, pool_or_instance_type
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
-from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.platforms import is_fault_domain
-from kschedctl.simulation.nodes import lasting_taints
+from kschedctl.simulation.nodes.lifecycle import lasting_taints
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.api_state import ApiState
     from kschedctl.simulation.simulator import Simulator
+    from kschedctl.simulation.state.api_state import ApiState
     from kschedctl.whatif.node_planning.node_type_catalog import NodeType, NodeTypeCatalog
 
 

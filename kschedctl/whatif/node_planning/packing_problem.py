@@ -22,13 +22,13 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.simulation.agents.new_nodes import as_booted
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.new_pods import NewPods
+from kschedctl.simulation.nodes.agents.new_nodes import as_booted
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.single_pods.new_pods import NewPods
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem
 from kschedctl.whatif.node_planning.node_fit import (

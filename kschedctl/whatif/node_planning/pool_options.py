@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node, allocatable_of
-from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.pods.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.pool_nodes import PoolNodes

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
+from kschedctl.simulation.pods.tracked_pod import pod_count
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.replica_nodes import ReplicaNodes
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure

@@ -13,13 +13,13 @@ from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.nodes.lifecycle import remove_nodes
 from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.pods.tracked_pod import pod_count
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.cuts import Cut
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain

@@ -14,9 +14,9 @@ from kschedctl.control_plane.scheduler.cache.resource_index import CPU
 from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.observer import Observer
 from kschedctl.products.pod_controllers import belongs_to_node
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_bound, replacements_need_less

@@ -21,16 +21,16 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
-from kschedctl.simulation.attachments import local_volumes_by_node
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.order import EventOrder
-from kschedctl.simulation.pool_move import PoolMove
-from kschedctl.simulation.replicas import scale
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.state.pool_move import PoolMove
+from kschedctl.simulation.volumes.attachments import local_volumes_by_node
+from kschedctl.simulation.workloads.replicas import scale
 from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
 from kschedctl.whatif.changes.replace_pool import ReplacePool

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.errors import UsageError
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.observer import Observer
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
 from kschedctl.whatif.changes.replace_pool import ReplacePool

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.headroom import Headroom
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone

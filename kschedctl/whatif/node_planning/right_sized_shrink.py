@@ -10,10 +10,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
-from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.phrases import lower_first
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
+from kschedctl.objects.text.phrases import lower_first
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Assumption
 from kschedctl.whatif.changes.right_size import RightSize
 from kschedctl.whatif.changes.targets import ALL_NODES

@@ -10,7 +10,7 @@ from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.changes.targets import find_nodes

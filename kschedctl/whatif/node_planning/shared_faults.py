@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Sequence
 
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
 
 _SHUTTING_DOWN = "node is shutting down"
 """The kubelet's message for a graceful shutdown, such as of reclaimed spot instances. A new node would work."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from kschedctl.control_plane.autoscaling.instance_types.estimates import Bound
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck, unfinished_move
 from kschedctl.whatif.orders import describe_unscheduled

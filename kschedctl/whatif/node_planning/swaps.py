@@ -16,10 +16,10 @@ from kschedctl.control_plane.workloads.daemon_set import matches_node
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
-from kschedctl.simulation.pool_move import PoolMove
+from kschedctl.simulation.state.pool_move import PoolMove
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.changes.pool_types import PoolType, architecture

@@ -14,12 +14,12 @@ from kschedctl.control_plane.workloads.controllers import is_recreated, is_stati
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES, SYSTEM_POOL_TAINT
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, SYSTEM_POOL_TAINT
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.attachments import host_data_volume, local_volumes_by_node, uses_local_volume
-from kschedctl.simulation.drain_requests import DrainRequests
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.eviction.drain_requests import DrainRequests
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.volumes.attachments import host_data_volume, local_volumes_by_node, uses_local_volume
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
 from kschedctl.whatif.disruption.overdue_pods import hangs_drain
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from kschedctl.objects.references import required_references
 from kschedctl.products.operator_behavior import STOCK_MODEL_FORMATS, STOCK_RUNTIMES
-from kschedctl.sources.embedded_template import EmbeddedTemplate
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.templates import with_spec
-from kschedctl.sources.untyped_data import mapping_at, value_at
+from kschedctl.sources.parsing.untyped_data import mapping_at, value_at
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 
 

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.products.operator_behavior import COUNT_FIELDS
-from kschedctl.sources.custom_workloads import TemplateSource
-from kschedctl.sources.embedded_template import EmbeddedTemplate
+from kschedctl.sources.operators.custom_workloads import TemplateSource
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
 from kschedctl.whatif.operator_edits.additions import with_additions
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 from kschedctl.whatif.operator_edits.fields import check_fields, check_new_secrets

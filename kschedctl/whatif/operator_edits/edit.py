@@ -14,9 +14,9 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import EditObjection
 from kschedctl.control_plane.workloads.running_resources import RunningResources
 from kschedctl.products.operator_behavior import OperatorBehavior, operator_behavior
-from kschedctl.sources.embedded_template import EmbeddedTemplate
-from kschedctl.sources.line_map import FieldPath, path_text
-from kschedctl.sources.untyped_data import mapping_at, value_at
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.parsing.untyped_data import mapping_at, value_at
 
 
 class Leaf(NamedTuple):

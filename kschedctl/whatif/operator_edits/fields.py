@@ -13,11 +13,11 @@ from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.errors import InputError
 from kschedctl.objects.references import stored_form
 from kschedctl.products.operator_behavior import COMMON_EDITS, STORAGE_FIELDS
-from kschedctl.sources.custom_workloads import PodTemplateRule, TemplateSource
-from kschedctl.sources.embedded_template import BadValueError, EmbeddedTemplate
-from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.sources.operators.custom_workloads import PodTemplateRule, TemplateSource
+from kschedctl.sources.operators.embedded_template import BadValueError, EmbeddedTemplate
 from kschedctl.sources.operators.rows import KindRows
-from kschedctl.sources.untyped_data import scalars_in, value_at
+from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.parsing.untyped_data import scalars_in, value_at
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 
 _PRINTABLE: Final = re.compile(r"\d{1,6}(\.\d+)*([A-Za-z]{1,2})?|True|False")

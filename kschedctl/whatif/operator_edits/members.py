@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.running_resources import main_container
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.products.operator_behavior import COUNT_FIELDS
-from kschedctl.sources.embedded_template import EmbeddedTemplate
-from kschedctl.sources.untyped_data import mapping_at, scalars_in
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
+from kschedctl.sources.parsing.untyped_data import mapping_at, scalars_in
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 
 

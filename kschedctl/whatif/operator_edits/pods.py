@@ -8,13 +8,13 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.running_resources import main_container, own_tolerations
-from kschedctl.objects.json_patch import to_document
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
-from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
-from kschedctl.sources.untyped_data import mapping_at, scalars_in
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
+from kschedctl.sources.parsing.untyped_data import mapping_at, scalars_in
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 
 _SIDES: Final = ("requests", "limits")

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.sources.embedded_template import EmbeddedTemplate
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.untyped_data import mapping_at, value_at
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
+from kschedctl.sources.parsing.line_map import path_text
+from kschedctl.sources.parsing.untyped_data import mapping_at, value_at
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 
 _PARAMETERS: Final = ("spec", "postgresql", "parameters")

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.json_patch import to_document
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.operator_behavior import STORAGE_FIELDS
-from kschedctl.sources.embedded_template import EmbeddedTemplate
-from kschedctl.sources.untyped_data import value_at
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
+from kschedctl.sources.parsing.untyped_data import value_at
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 
 _SIZE: Final = ("resources", "requests", "storage")

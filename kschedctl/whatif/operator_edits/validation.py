@@ -6,9 +6,9 @@ import re
 from collections.abc import Sequence
 
 from kschedctl.products.operator_behavior import REFUSED_RABBITMQ_OVERRIDES, STOCK_STORAGE_SCHEMES
-from kschedctl.sources.embedded_template import EmbeddedTemplate
-from kschedctl.sources.line_map import path_text
+from kschedctl.sources.operators.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.row_pods import PLACEMENT_FIELDS
+from kschedctl.sources.parsing.line_map import path_text
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 from kschedctl.whatif.operator_edits.postgres import validate_postgres
 

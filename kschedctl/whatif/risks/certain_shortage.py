@@ -18,7 +18,7 @@ from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.conflicts import excludes_others

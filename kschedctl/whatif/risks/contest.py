@@ -24,8 +24,8 @@ from kschedctl.control_plane.scheduler.plugins import spread_counts
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.simulation.stages import BlockCode
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.disruption.conflicts import Conflicts
 from kschedctl.whatif.disruption.crowding import Crowd, Crowding
 from kschedctl.whatif.disruption.feasible_nodes import feasible_nodes

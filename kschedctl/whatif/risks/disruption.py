@@ -24,20 +24,20 @@ from kschedctl.objects.apps import (
     RollingUpdateDaemonSet,
     StatefulSet,
 )
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.simulation.api_state import ApiState, ShutdownMode
-from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.nodes import remove_nodes, shutdown_mode
+from kschedctl.simulation.nodes.lifecycle import remove_nodes, shutdown_mode
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.state.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.store import Key
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.workloads.apply import apply_object
 from kschedctl.whatif.changes.changes import Scale
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation

@@ -12,7 +12,7 @@ from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import root_
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever
+from kschedctl.simulation.nodes.lifecycle import UNREACHABLE_NO_EXECUTE, tolerates_forever
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.risks.disruption import FailureUnit

@@ -11,9 +11,9 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.products.placeholder_pods import is_placeholder
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, pending_first
 from kschedctl.whatif.risks.effects import DisruptionKind

@@ -16,7 +16,7 @@ from typing import Final, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
 from kschedctl.parallel.forks import forked_map

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
-from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.volumes.attachments import blocked_by_volumes
 from kschedctl.whatif.disruption.lessons import Lessons
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import (

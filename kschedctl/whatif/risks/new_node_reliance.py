@@ -12,7 +12,7 @@ from msgspec import Struct
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.autoscaling.results import NewNode
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import CLOUD_GROUP_LABELS
+from kschedctl.objects.nodes.node_group_members import CLOUD_GROUP_LABELS
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.risks.disruption import Disruption

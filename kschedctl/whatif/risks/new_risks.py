@@ -18,12 +18,12 @@ from kschedctl.objects.apps import CronJob, DaemonSet, Deployment
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.disruption.inert_pods import inert_pods
 from kschedctl.whatif.disruption.lessons import Lessons
 from kschedctl.whatif.own_nodes import node_demands

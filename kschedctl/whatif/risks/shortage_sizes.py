@@ -10,10 +10,10 @@ from msgspec import Struct
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
+from kschedctl.objects.pods.pod_requests import pod_requests, to_saturated_units
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import Utilization, unschedulable_reason
 from kschedctl.whatif.reach import NodeGroups
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains

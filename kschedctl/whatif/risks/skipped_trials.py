@@ -6,8 +6,8 @@ from collections import Counter
 from typing import Final
 
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 

@@ -10,8 +10,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.risks.contest import Contest, Stake
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEffect

@@ -18,13 +18,13 @@ from kschedctl.control_plane.scheduler.cycle.evaluation import evaluate_filters
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.well_known import INSTANCE_TYPE
-from kschedctl.simulation.agents.evidence import NOT_READY
-from kschedctl.simulation.agents.obstacles import startup_taints
+from kschedctl.simulation.nodes.agents.evidence import NOT_READY
+from kschedctl.simulation.nodes.agents.obstacles import startup_taints
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
 
 

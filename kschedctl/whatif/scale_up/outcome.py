@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from kschedctl.control_plane.autoscaling.results import NoScaleUpCode, ScaleUp
 from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
 
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.autoscaling.results import AutoscalerName, PoolLimit, pool_title
 from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.quantity import Quantity, parse_quantity
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.text.units import format_quantity
 from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES
 from kschedctl.whatif.scale_up.outcome import Rerun, ScaleUpOutcome
 

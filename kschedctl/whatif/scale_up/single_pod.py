@@ -9,11 +9,11 @@ from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupMembe
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.group_cycle import pending_members
-from kschedctl.simulation.new_pods import NewPods
-from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.single_pods.group_cycle import pending_members
+from kschedctl.simulation.single_pods.new_pods import NewPods
 from kschedctl.whatif.evaluation.evaluate_pod import remove_existing_pod
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
+from kschedctl.objects.pods.pod_requests import pod_requests, to_saturated_units
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.simulation.stages import BlockCode
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, OMITTED, ExpectationResult, Violation, limited
 
 

@@ -18,7 +18,7 @@ from kschedctl.objects.core import Namespace, PodDisruptionBudget, PriorityClass
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod_requests import host_ports, pod_requests
+from kschedctl.objects.pods.pod_requests import host_ports, pod_requests
 from kschedctl.objects.selectors import Selector, lenient_selector
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.changes import Scale

@@ -10,9 +10,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, Place, UsageError
-from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, Document, load_documents, raise_all
-from kschedctl.sources.schema_messages import SchemaMessages, violations
-from kschedctl.sources.schema_validation import schema_errors
+from kschedctl.sources.parsing.document import EMPTY_INPUT_MESSAGE, Document, load_documents, raise_all
+from kschedctl.sources.parsing.schema_messages import SchemaMessages, violations
+from kschedctl.sources.parsing.schema_validation import schema_errors
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import describe_entry, parse_entry
 from kschedctl.whatif.changes.changes import Change

@@ -14,12 +14,12 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.objects.node import is_unreachable
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.observer import Observer
 from kschedctl.parallel import Workers
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.parsing.line_map import FieldPath
 from kschedctl.whatif.changes.targets import find_object
 from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, Violation

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.targets import ALL_NODES, find_nodes_to_drain
 from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation, return_setting

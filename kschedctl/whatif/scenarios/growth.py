@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.workload import workload_key
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.phrases import plural
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.objects.text.phrases import plural
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change
 from kschedctl.whatif.changes.growth import Grow, is_fixed_store, stores_without_disks

@@ -11,9 +11,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import lower_first
-from kschedctl.objects.units import format_resource_amount, format_sums
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import lower_first
+from kschedctl.objects.text.units import format_resource_amount, format_sums
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import ResourceUsage, is_tainted_control_plane
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, UnusableHeadroom, Violation

@@ -8,8 +8,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey, workload_key
-from kschedctl.objects.phrases import format_names
-from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.whatif.passing_work import MAX_SHORT_SECONDS, is_short_job
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation

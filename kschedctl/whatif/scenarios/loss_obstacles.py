@@ -10,9 +10,9 @@ from msgspec import Struct
 from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import join_with_or
+from kschedctl.objects.text.phrases import join_with_or
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.own_nodes import is_in_service, own_nodes
 from kschedctl.whatif.room import current_rejections, lacking_room, sole_causes
 from kschedctl.whatif.scenarios.baseline import cause_of

@@ -24,10 +24,10 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.quota import QuotaEntry
 from kschedctl.simulation.session import Session
-from kschedctl.sources.provenance import SkippedObject
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.sources.parsing.provenance import SkippedObject
 from kschedctl.whatif.simulate import SimulationResult
 
 _POLICY_KINDS: Final = (ValidatingAdmissionPolicy, MutatingAdmissionPolicy)

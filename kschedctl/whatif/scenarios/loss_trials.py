@@ -16,10 +16,10 @@ from msgspec import Struct, field
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.node import Node
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockCode
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import PODS
 from kschedctl.whatif.replica_nodes import is_replica
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance

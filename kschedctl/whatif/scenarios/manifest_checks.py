@@ -8,9 +8,9 @@ from typing import Final
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES, workload_key
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.objects.kinds import is_upstream_group, kind_of
-from kschedctl.objects.phrases import as_sentence, join_with_or
-from kschedctl.objects.wording import Wording
-from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence, join_with_or
+from kschedctl.sources.validation.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType

@@ -17,15 +17,15 @@ from kschedctl.control_plane.workloads.replica_sets import expand_deployment, wi
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
+from kschedctl.objects.pods.pod_requests import pod_requests, to_saturated_units
 from kschedctl.objects.quantity import ZERO
 from kschedctl.objects.selectors import matches_required_node_affinity
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.objects.text.phrases import as_sentence, format_names
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.own_nodes import is_in_service
 from kschedctl.whatif.replica_nodes import is_replica

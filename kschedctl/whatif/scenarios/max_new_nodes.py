@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.errors import UsageError
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import ScenarioInputs

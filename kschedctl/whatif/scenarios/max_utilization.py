@@ -10,10 +10,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.units import format_sum, format_sums
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_sum, format_sums
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, LimitedPoolUsage, Violation

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import plural
 from kschedctl.observer import SILENT, Observer
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.node_count import fewest_nodes
 from kschedctl.whatif.changes.change_text import parse_change
 from kschedctl.whatif.changes.changes import AddNode

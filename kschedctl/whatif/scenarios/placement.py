@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext, pod_field

@@ -8,10 +8,10 @@ from typing import Final
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL
-from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.objects.wording import Wording
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.scenarios.values import SpreadExpectation
 

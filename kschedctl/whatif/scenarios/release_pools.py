@@ -12,7 +12,7 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.nodes.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane, unschedulable_reason
 from kschedctl.whatif.replica_nodes import ReplicaNodes, one_per_controller

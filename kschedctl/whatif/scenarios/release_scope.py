@@ -10,14 +10,14 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.control_plane.workloads.release import Release
 from kschedctl.control_plane.workloads.workload import pod_template, user_facing_key
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames, required_references
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.deploy_tools import ASSUMED_UPGRADE, CHART_LABEL, FLUX, HELM, RELEASE_LABEL
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 
 class ReleaseScope:

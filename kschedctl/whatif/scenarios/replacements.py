@@ -28,15 +28,15 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.products.pod_controllers import is_node_agent
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
-from kschedctl.simulation.pvc_binding import resolve_storage_class
-from kschedctl.simulation.replacement import rebuild_from_template, replacement_pod
+from kschedctl.simulation.pods.replacement import rebuild_from_template, replacement_pod
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockCode
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.volumes.pvc_binding import resolve_storage_class
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 

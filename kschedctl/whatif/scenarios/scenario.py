@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
-from kschedctl.sources.content import Input
-from kschedctl.sources.document import Document, raise_all, read_documents
-from kschedctl.sources.paths import ResolvedPath
-from kschedctl.sources.position import DocumentPosition
-from kschedctl.sources.schema_validation import packaged_schema, schema_errors
+from kschedctl.sources.files.content import Input
+from kschedctl.sources.loading.paths import ResolvedPath
+from kschedctl.sources.parsing.document import Document, raise_all, read_documents
+from kschedctl.sources.parsing.position import DocumentPosition
+from kschedctl.sources.parsing.schema_validation import packaged_schema, schema_errors
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import describe_entry, parse_entry
 from kschedctl.whatif.changes.changes import Change

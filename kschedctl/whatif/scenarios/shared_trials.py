@@ -9,7 +9,7 @@ from kschedctl.objects.quantity import Quantity
 from kschedctl.parallel import side_results
 from kschedctl.simulation.quota import QuotaEntry
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.timing import LateWait
+from kschedctl.simulation.state.timing import LateWait
 from kschedctl.whatif.scenarios.loss_premises import loss_premises
 from kschedctl.whatif.simulate import SimulationResult
 

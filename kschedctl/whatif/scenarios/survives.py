@@ -9,9 +9,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.tracked_pod import TrackedPod, group_by_reason, pod_count
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, group_by_reason, pod_count
 from kschedctl.whatif.beyond_help import pinned_workloads
 from kschedctl.whatif.risks.disruption import FailureUnit, failure_domains
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure

@@ -9,7 +9,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import is_extended_resource, pod_requests
+from kschedctl.objects.pods.pod_requests import is_extended_resource, pod_requests
 from kschedctl.whatif.replica_nodes import ReplicaNodes, is_replica, one_per_controller
 from kschedctl.whatif.scenarios.context import CheckContext
 

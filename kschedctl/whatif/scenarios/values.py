@@ -8,8 +8,8 @@ from typing import Any
 from msgspec import Struct, field
 
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.taint_roles import is_status_taint
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.taint_roles import is_status_taint
 from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.change_context import ChangeContext

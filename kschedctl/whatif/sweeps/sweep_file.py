@@ -16,10 +16,10 @@ from msgspec import Struct
 from kschedctl.errors import InputError, KschedError, UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_selection import select_nodes
-from kschedctl.objects.phrases import join_with_or
-from kschedctl.sources.document import Document, load_document, raise_all
-from kschedctl.sources.schema_validation import document_kind, packaged_schema, schema_errors
+from kschedctl.objects.nodes.node_selection import select_nodes
+from kschedctl.objects.text.phrases import join_with_or
+from kschedctl.sources.parsing.document import Document, load_document, raise_all
+from kschedctl.sources.parsing.schema_validation import document_kind, packaged_schema, schema_errors
 from kschedctl.whatif.scenarios.scenario import Scenario, load_scenarios, scenario_from_document, scenario_schema
 
 _HEADER_HINT: Final = "A sweep begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Sweep."

@@ -10,7 +10,7 @@ import msgspec
 from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.quantities import QuantityCheck, quantity_message
+from kschedctl.sources.validation.quantities import QuantityCheck, quantity_message
 
 
 def pod_from_manifest(pod: Pod | Mapping[str, Any]) -> Pod:

@@ -19,15 +19,15 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod, PodStatus
-from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
-from kschedctl.simulation.nodes import add_nodes, remove_nodes
-from kschedctl.simulation.replacement import replacement_pod
+from kschedctl.simulation.nodes.lifecycle import add_nodes, remove_nodes
+from kschedctl.simulation.nodes.node_edits import with_cordon, with_label, with_taint, without_taint
+from kschedctl.simulation.pods.replacement import replacement_pod
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.immediate import record_cycle
-from kschedctl.simulation.scheduling_cycle import CycleResult, decide, run_cycle
+from kschedctl.simulation.scheduler.scheduling_cycle import CycleResult, decide, run_cycle
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.transaction.arguments import check_quantities, pod_from_manifest
 from kschedctl.whatif.transaction.diagnosis import Diagnosis, diagnosis_from_decision

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.layout.charts import Chart, PoolChart
 from kschedctl.reports.layout.diagnostic import Diagnostic, ShownEdit, with_best_alternatives
 from kschedctl.reports.layout.document import (

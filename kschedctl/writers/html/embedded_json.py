@@ -7,9 +7,9 @@ from typing import Any, Final
 
 import msgspec
 
-from kschedctl.objects.report_object import ReportObject
+from kschedctl.objects.reporting.report_object import ReportObject
 from kschedctl.safe_text import safe_json
-from kschedctl.sources.content import Buffer
+from kschedctl.sources.files.content import Buffer
 from kschedctl.writers.html.elements import Markup
 
 _DOCTYPE: Final = b"<!doctype html>"

@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from kschedctl.objects.report_object import ReportObject
+from kschedctl.objects.reporting.report_object import ReportObject
 from kschedctl.reports.layout.charts import NodeGrid
 from kschedctl.reports.layout.document import ReportDocument
 from kschedctl.reports.layout.informative_charts import informative_charts

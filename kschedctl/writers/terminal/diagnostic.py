@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 from rich.text import Text
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.reports.layout import paragraphs
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, ShownEdit, with_best_alternatives
 from kschedctl.reports.layout.paragraphs import Paragraph

@@ -17,7 +17,7 @@ from rich.segment import Segment
 from rich.style import Style
 from rich.text import Text
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.layout.diagnostic import Diagnostic
 from kschedctl.reports.layout.document import (
     CAVEAT_LABEL,

@@ -9,7 +9,7 @@ from typing import Final
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.layout.document import HeatCell, HeatMap
 from kschedctl.reports.layout.output_media import OutputMedium
 from kschedctl.reports.layout.tone import Tone

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Sequence, Set
 from typing import Final
 
-from kschedctl.objects.phrases import join_with_remainder
+from kschedctl.objects.text.phrases import join_with_remainder
 from kschedctl.writers.formats import DisplayOptions
 
 _WORDS: Final = re.compile(r"(?<=[-._/])")

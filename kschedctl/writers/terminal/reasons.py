@@ -8,7 +8,7 @@ from typing import Final
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.layout.document import FilterTable, NodesRow, ReasonsTable
 from kschedctl.reports.layout.node_names import count_by_pool_or_zone
 from kschedctl.reports.layout.output_media import OutputMedium

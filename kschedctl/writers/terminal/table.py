@@ -11,7 +11,7 @@ from rich.console import Group, RenderableType
 from rich.padding import Padding
 from rich.text import Text
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.layout.output_media import OutputMedium
 from kschedctl.reports.layout.table import Cell, CellKind, Column, FractionCell, NodeNames, Row, Table, TonedCell
 from kschedctl.reports.layout.tone import Tone

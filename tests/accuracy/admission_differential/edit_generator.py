@@ -5,8 +5,8 @@ import json
 import random
 
 from kschedctl.control_plane.admission.validation.value_types import without_unknown_fields
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.strategic_merge import merge_key
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.patches.strategic_merge import merge_key
 from tests.accuracy.admission_differential.generator import generate
 from tests.support.reference_cluster import policy
 

@@ -7,7 +7,7 @@ import random
 import subprocess
 from pathlib import Path
 
-from kschedctl.objects.strategic_merge import StrategicMergeError, strategic_merge
+from kschedctl.objects.patches.strategic_merge import StrategicMergeError, strategic_merge
 from tests.accuracy.admission_differential.comparison import write_cases
 
 RECORDING = Path(__file__).with_name("recorded_patches.jsonl.gz")

@@ -5,11 +5,11 @@ from collections import Counter
 
 import kschedctl
 from kschedctl.control_plane.admission.stored_form import stored_form
-from kschedctl.objects.json_patch import to_document
-from kschedctl.objects.template_digest import normalized
+from kschedctl.objects.digests.template_digest import normalized
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.operations.shared.inputs.manifests import read_manifests
-from kschedctl.sources.applied_fields import mergeable_fields
-from kschedctl.sources.typed_decoding import decode
+from kschedctl.sources.applied.applied_fields import mergeable_fields
+from kschedctl.sources.parsing.typed_decoding import decode
 from tests.accuracy.applies.generate import TOOLS
 
 RESULTS = ("right", "uncertain", "wrong", "no tool")

@@ -7,7 +7,7 @@ import copy
 import random
 from typing import NamedTuple
 
-from kschedctl.objects.strategic_merge import strategic_merge
+from kschedctl.objects.patches.strategic_merge import strategic_merge
 from tests.support import manifests as m
 
 TOOLS = ("apply", "create", "server-side", "server-side-force", "helm3", "helm4")

@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from kschedctl import Cluster
-from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.patches.json_patch import to_document
 from tests.accuracy.faults import records
 from tests.support import cli
 from tests.support import manifests as m

@@ -8,9 +8,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from kschedctl.sources.load import load
-from kschedctl.sources.snapshot import Header, RecordedOrigin
 from kschedctl.sources.snapshot_conversion import to_snapshot
-from kschedctl.sources.snapshot_writer import save_snapshot
+from kschedctl.sources.snapshots.snapshot import Header, RecordedOrigin
+from kschedctl.sources.snapshots.writer import save_snapshot
 from tests.accuracy.differential.generate import key
 from tests.support import cli
 from tests.support import manifests as m

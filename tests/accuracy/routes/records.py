@@ -14,7 +14,7 @@ from pathlib import Path
 from commands.snapshot import RedactOptions, prepare_for_storage
 from kschedctl.live import Connection, take_snapshot
 from kschedctl.live.connection import Response
-from kschedctl.sources.snapshot_writer import write_snapshot
+from kschedctl.sources.snapshots.writer import write_snapshot
 
 BUNDLED = Path(__file__).with_name("records.json.xz")
 _PATH = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)(?:/namespaces/([^/]+))?/([^/]+)(?:/([^/]+))?")

@@ -10,7 +10,7 @@ import yaml
 
 from kschedctl.control_plane.autoscaling.cluster_autoscaler import scale_up
 from kschedctl.simulation.controllers import node_boot
-from kschedctl.sources.snapshot import API_VERSION, KIND
+from kschedctl.sources.snapshots.snapshot import API_VERSION, KIND
 from tests.support import cli
 from tests.support.builders import HOST, ZONE, node, pod
 from tests.support.cluster_autoscaler import (

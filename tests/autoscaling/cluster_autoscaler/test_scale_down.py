@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.sources.snapshot import API_VERSION, KIND
+from kschedctl.sources.snapshots.snapshot import API_VERSION, KIND
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.builders import HOST, node, pod

@@ -21,7 +21,7 @@ from kschedctl.control_plane.autoscaling.cluster_autoscaler.scale_up import Scal
 from kschedctl.control_plane.autoscaling.results import AutoscalerName, NewNode
 from kschedctl.control_plane.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
-from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
+from kschedctl.objects.nodes.node_group_members import NODE_GROUP_ANNOTATION
 from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler, trial_cluster
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules

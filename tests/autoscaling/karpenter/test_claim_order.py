@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from kschedctl.control_plane.autoscaling.karpenter.claim_order import ClaimOrder
-from kschedctl.objects.go_sort import go_sort
+from kschedctl.objects.go.sort import go_sort
 
 
 @pytest.mark.parametrize("new_claim_share", [0.05, 0.2, 0.5])

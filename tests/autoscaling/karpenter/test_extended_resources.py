@@ -7,7 +7,7 @@ import pytest
 
 from kschedctl.control_plane.autoscaling.instance_types.aws import EFA
 from kschedctl.control_plane.autoscaling.instance_types.model import INSTANCE_TYPE
-from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, gate, labeled, patched

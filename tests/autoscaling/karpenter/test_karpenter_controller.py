@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.control_plane.autoscaling.instance_types.model import INSTANCE_TYPE
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, ZONE_ID
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE, ZONE_ID
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from tests.support.karpenter import (
     AWS,

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE
 from kschedctl.objects.well_known import ZONE
 from tests.support.cli import NoAnswerError
 from tests.support.karpenter import AWS, cluster, new_nodes, node_class, pool, requirement, web

@@ -7,7 +7,7 @@ from msgspec import convert
 
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.well_known import ZONE
-from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
+from kschedctl.sources.recorded.cluster_autoscaler import with_autoscaler_command
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.karpenter import managed, pool, requirement

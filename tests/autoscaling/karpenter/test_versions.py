@@ -7,7 +7,7 @@ import pytest
 from kschedctl.conformance.case_result import CaseResult
 from kschedctl.conformance.karpenter import replay_karpenter
 from kschedctl.conformance.scenario import read_cases
-from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.objects.well_known import ZONE
 from tests.support import manifests as m
 from tests.support.karpenter import cluster, new_nodes, pool, requirement, web

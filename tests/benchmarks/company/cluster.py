@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from kschedctl.control_plane.autoscaling.instance_types.model import INSTANCE_TYPE
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, INITIALIZED, NODE_POOL, REGISTERED
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE, INITIALIZED, NODE_POOL, REGISTERED
 from tests.support import cluster_autoscaler as ca
 from tests.support import karpenter
 from tests.support import manifests as m

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.explain.pod_states import present_state
 from kschedctl.reports.model import WorkloadProgress
 from tests.support.builders import node, pod

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.reports.free_capacity.build import current_node_capacities, node_capacities_before_after
 from kschedctl.reports.free_capacity.charted_resources import charted_resources
 from kschedctl.reports.free_capacity.histogram import histogram

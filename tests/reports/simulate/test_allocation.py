@@ -9,7 +9,7 @@ from kschedctl.reports.simulate.allocation import (
     allocation_samples,
     allocation_table,
 )
-from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.utilization import Utilization
 from tests.support.builders import node, pod, session
 

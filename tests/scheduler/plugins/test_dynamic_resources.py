@@ -32,7 +32,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.simulation.session import Session
-from kschedctl.sources.snapshot import Header
+from kschedctl.sources.snapshots.snapshot import Header
 from tests.support.builders import profile
 from tests.support.dra import (
     allocated,

@@ -9,7 +9,7 @@ from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, p
 from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from kschedctl.control_plane.scheduler.preemption.victim_order import ranked_victims, sort_by_importance
-from kschedctl.objects.go_sort import go_sort
+from kschedctl.objects.go.sort import go_sort
 from tests.support.builders import node, pod, session
 from tests.support.hypothesis_profiles import examples
 

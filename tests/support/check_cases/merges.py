@@ -1,6 +1,6 @@
 """Cases for the checks of what an apply keeps, drops or leaves in place."""
 
-from kschedctl.sources.kept_annotations import LAST_APPLIED
+from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
 from tests.support import manifests as m
 from tests.support.applied_objects import deployed, edited, in_container, in_pod, marked, scaled
 from tests.support.cases import patched, web

@@ -22,7 +22,7 @@ from urllib.parse import parse_qs, urlsplit
 
 from kschedctl.live import Connection, TakeOptions, take_snapshot
 from kschedctl.live.parallel import READER_THREAD_NAME
-from kschedctl.sources.snapshot import Snapshot
+from kschedctl.sources.snapshots.snapshot import Snapshot
 
 DATA = Path(__file__).parent / "data"
 CERTIFICATE = DATA / "server-cert.pem"

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.simulation.controllers import cluster_autoscaler
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder

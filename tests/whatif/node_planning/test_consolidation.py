@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.objects.node import Node
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.nodes.lifecycle import remove_nodes
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.capacity.headroom import parse_headroom
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
 from kschedctl.whatif.disruption.drain import drain

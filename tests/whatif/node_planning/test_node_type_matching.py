@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.node_planning.consolidation import NodeTypeMatcher
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from tests.support.whatif import node, objects

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.host_paths import has_only_system_paths
+from kschedctl.objects.pods.host_paths import has_only_system_paths
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.autoscaled_nodes import cluster_autoscaler, karpenter

@@ -10,7 +10,7 @@ from kschedctl.control_plane.autoscaling.settings import LoadedCluster
 from kschedctl.operations.simulate.api import SimulationQuestion, scheduling_options, simulation_spec
 from kschedctl.parallel.side_results import collecting
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.timing import NeedsTiming, Timing
+from kschedctl.simulation.state.timing import NeedsTiming, Timing
 from kschedctl.whatif.manifests import load_manifests
 from kschedctl.whatif.orders import Question, attempts, numbered_order
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.rejection import FieldEdit, FieldProblem
 from kschedctl.objects import field_errors
-from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.quantity import ZERO, Quantity, QuantityError, parse_quantity
+from kschedctl.objects.text.phrases import join_with_or
 
 Problems = Iterator[FieldProblem]
 

@@ -9,7 +9,7 @@ from kschedctl.control_plane.admission.feature_gates import AdmissionGates
 from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_enum, validate_nonnegative
 from kschedctl.control_plane.admission.validation.labels import label_key_errors
-from kschedctl.objects.go_semantics import parse_int, quote
+from kschedctl.objects.go.semantics import parse_int, quote
 
 _COUNTS: Final = (
     *("parallelism", "completions", "activeDeadlineSeconds", "backoffLimit", "ttlSecondsAfterFinished"),

@@ -18,7 +18,7 @@ from kschedctl.control_plane.admission.validation.syntax import (
     validate_dns_subdomain,
 )
 from kschedctl.control_plane.admission.validation.tolerations import validate_tolerations
-from kschedctl.objects.go_semantics import parse_int, quote
+from kschedctl.objects.go.semantics import parse_int, quote
 from kschedctl.objects.name_validation import dns_subdomain_problems, label_key_problems
 
 _MAX_ANNOTATION_BYTES = 256 * 1024
@@ -151,7 +151,7 @@ def validate_pod_annotations(
 
 def _validate_tolerations(annotations: Field, tolerations_json: str, gates: AdmissionGates) -> Problems:
     """Validate the JSON in the legacy tolerations annotation."""
-    from kschedctl.sources.untrusted_json import parse_json
+    from kschedctl.sources.parsing.untrusted_json import parse_json
 
     try:
         tolerations = parse_json(tolerations_json)

@@ -14,7 +14,7 @@ from kschedctl.control_plane.admission.validation.labels import label_key_errors
 from kschedctl.control_plane.admission.validation.syntax import validate_dns_label
 from kschedctl.objects.name_validation import label_key_problems
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import (
+from kschedctl.objects.pods.pod_requests import (
     CPU,
     EPHEMERAL_STORAGE,
     HUGEPAGES_PREFIX,

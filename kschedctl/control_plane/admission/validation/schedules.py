@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Final
 
 from kschedctl.control_plane.admission.validation.field import Field, Problems
-from kschedctl.objects.go_semantics import parse_int, quote
+from kschedctl.objects.go.semantics import parse_int, quote
 
 _MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _WEEKDAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")

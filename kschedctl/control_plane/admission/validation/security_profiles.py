@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from kschedctl.control_plane.admission.validation.field import Field, Problems
 from kschedctl.control_plane.admission.validation.syntax import validate_local_descending_path
-from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.go.semantics import quote
 
 _TYPES = ("Localhost", "RuntimeDefault", "Unconfined")
 _LOCALHOST = "localhost/"

@@ -7,7 +7,7 @@ import re
 from kschedctl.control_plane.admission.feature_gates import AdmissionGates
 from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_optional_enum
 from kschedctl.control_plane.admission.validation.labels import label_key_errors
-from kschedctl.objects.go_semantics import parse_int, quote
+from kschedctl.objects.go.semantics import parse_int, quote
 from kschedctl.objects.name_validation import label_value_problems
 
 _EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")

@@ -16,8 +16,8 @@ from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.workload import setting_of
 from kschedctl.objects.core import PriorityClass, RuntimeClass
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.report_object import Setting
 
 _MAX_USER_PRIORITY: Final = 1_000_000_000
 

@@ -16,7 +16,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.workload import key_of, setting_of
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import parse_quantities
+from kschedctl.objects.pods.pod_requests import parse_quantities
 from kschedctl.objects.storage import PersistentVolumeClaim
 
 

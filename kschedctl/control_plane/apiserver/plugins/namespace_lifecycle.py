@@ -15,8 +15,8 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.workload import setting_of
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import is_known_namespaced
-from kschedctl.objects.similar_names import closest_name
-from kschedctl.sources.completeness import PARTIAL_INPUT
+from kschedctl.objects.text.similar_names import closest_name
+from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
 
 _IMMORTAL_NAMESPACES: Final = frozenset(("default", "kube-system", "kube-public"))
 _BUILT_IN_NAMESPACES: Final = _IMMORTAL_NAMESPACES | {"kube-node-lease"}

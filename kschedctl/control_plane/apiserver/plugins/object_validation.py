@@ -22,12 +22,12 @@ from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.control_plane.workloads.replica_sets import is_same_template
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
 from kschedctl.objects.containers import ResourceRequirements
-from kschedctl.objects.field_digests import APPLIED_LABELS, SUSPENDED_SPEC, value_count
+from kschedctl.objects.digests.field_digests import APPLIED_LABELS, SUSPENDED_SPEC, value_count
+from kschedctl.objects.digests.template_digest import compute_digest
 from kschedctl.objects.kueue import LocalQueue
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod, PodTemplateSpec
-from kschedctl.objects.template_digest import compute_digest
 from kschedctl.products.deploy_tools import HOOK_ANNOTATIONS
 
 _QUEUED_KINDS: Final = (Job, Deployment, StatefulSet)

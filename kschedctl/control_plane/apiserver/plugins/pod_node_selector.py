@@ -22,7 +22,7 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.node import Node
 from kschedctl.objects.platforms import OpenShiftScheduler, selector_labels
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.products.platforms import OPENSHIFT
 
 _ANNOTATIONS: Final = {

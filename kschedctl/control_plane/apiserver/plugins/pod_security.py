@@ -25,15 +25,19 @@ from kschedctl.control_plane.workloads.workload import key_of, pod_template, set
 from kschedctl.objects.admission_policies import MutatingAdmissionPolicyBinding
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.digests.security_fields import security_template
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
-from kschedctl.objects.json_patch import value_at
 from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec
 from kschedctl.objects.meta import ObjectMeta, TopLevel
+from kschedctl.objects.patches.json_patch import value_at
 from kschedctl.objects.pod import Pod, PodTemplateSpec
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.security_fields import security_template
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.products.verbatim_templates import VERBATIM_TEMPLATES
-from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template, running_pods
+from kschedctl.sources.operators.embedded_template import (
+    embedded_template_path,
+    has_synthesized_template,
+    running_pods,
+)
 
 
 class PodSecurity(AdmissionPlugin):

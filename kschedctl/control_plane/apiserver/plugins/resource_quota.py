@@ -20,7 +20,7 @@ from kschedctl.control_plane.workloads.workload import key_of, setting_of
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.products.platforms import LIMITED_PRIORITIES
 
 

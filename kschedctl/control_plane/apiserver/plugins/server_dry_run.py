@@ -17,7 +17,7 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.references import ObjectNames
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 _RULES: Final = {
     DryRunOutcome.REJECTED: "dry-run-pod-rejected",

@@ -13,7 +13,7 @@ from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.references import ObjectNames
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 
 _INHERITED: Final = "the live serviceAccountName stays if a manifest only omits it, so set it to default"
 

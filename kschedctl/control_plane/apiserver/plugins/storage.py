@@ -13,8 +13,8 @@ from kschedctl.control_plane.apiserver.plugin import AdmissionPlugin
 from kschedctl.control_plane.apiserver.request import AdmissionRequest, Verb
 from kschedctl.control_plane.scheduler.volumes.claims import CLASS_ANNOTATION
 from kschedctl.control_plane.workloads.workload import key_of, setting_of
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.proposal import Proposal, ProposedPatch
+from kschedctl.objects.patches.json_patch import add_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
 
 

@@ -11,14 +11,14 @@ from msgspec import json, to_builtins
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.objects.digests.template_digest import CONTAINER_LISTS
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import ManifestPodSpec, pod_spec_of, with_pod_spec, without_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.template_digest import CONTAINER_LISTS
-from kschedctl.sources.full_objects import Key, source_key
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.recorded.full_objects import Key, source_key
+from kschedctl.sources.stored_forms.reduction import reduce_object
 
 Document = dict[str, Any]
 

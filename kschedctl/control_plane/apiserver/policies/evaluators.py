@@ -24,10 +24,10 @@ from kschedctl.control_plane.apiserver.state import AdmissionState
 from kschedctl.control_plane.workloads.workload import key_of, setting_of
 from kschedctl.objects import admission_policies as api
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
-from kschedctl.objects.json_patch import pointer, split_pointer, value_at
 from kschedctl.objects.manifest_spec import pod_spec_of
-from kschedctl.objects.report_object import Setting
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.objects.patches.json_patch import pointer, split_pointer, value_at
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 _ASK_SERVER: Final = "Ask the API server with --server-dry-run"
 _ASK_KUBECTL: Final = "Ask the API server by making the same request with kubectl and --dry-run=server"

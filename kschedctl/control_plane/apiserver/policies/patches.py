@@ -9,10 +9,10 @@ from kschedctl.control_plane.admission.policy_reads import PolicyReads
 from kschedctl.control_plane.apiserver.partial_document import is_omitted
 from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.objects.digests.template_digest import CONTAINER_LISTS
 from kschedctl.objects.manifest_spec import PatchedPodSpec, pod_spec_of
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.template_digest import CONTAINER_LISTS
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.parsing.line_map import FieldPath
 
 _PARTLY_TYPED: Final = ("metadata", "spec", "template", *CONTAINER_LISTS)
 

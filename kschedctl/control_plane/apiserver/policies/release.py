@@ -15,7 +15,7 @@ from kschedctl.control_plane.apiserver.state import AdmissionInputs
 from kschedctl.control_plane.workloads.release import Release
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.products.deploy_tools import CHART_LABEL, HELM, DeployTool
-from kschedctl.sources.full_objects import Key
+from kschedctl.sources.recorded.full_objects import Key
 
 _UNKNOWN_VALUE: Final = "unknown"
 

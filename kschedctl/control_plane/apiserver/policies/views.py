@@ -26,7 +26,7 @@ from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.platforms import OPENSHIFT
-from kschedctl.sources.full_objects import Key
+from kschedctl.sources.recorded.full_objects import Key
 
 _CONTROLLERS: Final = {
     **{kind: kind.lower() for kind in ("CronJob", "Deployment", "Job", "ReplicaSet", "StatefulSet")},

@@ -10,7 +10,7 @@ from msgspec import Struct
 from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups import node_allocatable, node_capacity
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import AKS_POOL
+from kschedctl.objects.nodes.node_group_members import AKS_POOL
 from kschedctl.objects.well_known import HOSTNAME, TOPOLOGY_LABELS
 
 _IGNORED_LABELS: Final = frozenset(

@@ -32,13 +32,13 @@ from kschedctl.control_plane.scheduler.framework.status import Code, Status
 from kschedctl.control_plane.scheduler.plugins.node_affinity import REASON_POD_AFFINITY_MISMATCH
 from kschedctl.control_plane.scheduler.plugins.reason_causes import reason_cause
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node_group_members import GKE_POOL
-from kschedctl.objects.phrases import join_with_or
+from kschedctl.objects.nodes.node_group_members import GKE_POOL
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE
+from kschedctl.objects.pods.pod_requests import EPHEMERAL_STORAGE
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.selectors import required_node_affinity
-from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.phrases import join_with_or
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME
 
 _NOT_TRIGGERED_PREFIX: Final = "pod didn't trigger scale-up: "

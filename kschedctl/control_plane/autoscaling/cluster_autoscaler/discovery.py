@@ -26,9 +26,15 @@ from kschedctl.control_plane.scheduler.framework.versions.cluster_autoscaler imp
 from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, NodeGroupStatus, resolve_priorities
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import AKS_POOL, CLOUD_GROUP_LABELS, GKE_POOL, GroupMatcher, short_group_name
-from kschedctl.objects.node_selection import match_node_name
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.nodes.node_group_members import (
+    AKS_POOL,
+    CLOUD_GROUP_LABELS,
+    GKE_POOL,
+    GroupMatcher,
+    short_group_name,
+)
+from kschedctl.objects.nodes.node_selection import match_node_name
+from kschedctl.objects.text.phrases import format_names, plural
 
 NOT_READY: Final = "not ready for scale-up"
 _BACKOFF: Final = "in backoff after failed scale-up"

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import GKE_POOL
+from kschedctl.objects.nodes.node_group_members import GKE_POOL
 
 _GROUP_NAME: Final = re.compile(r"[^/]+/gke-(.{3,60})-[0-9a-f]{8}-grp")
 _NODE_NAME: Final = re.compile(r"gke-(.{3,60})-[0-9a-f]{8}-\w{4}")

@@ -14,8 +14,8 @@ from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerStatus
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node, Taint, allocatable_of
-from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION, GroupMatcher
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.nodes.node_group_members import NODE_GROUP_ANNOTATION, GroupMatcher
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import BETA_ZONE, ZONE
 

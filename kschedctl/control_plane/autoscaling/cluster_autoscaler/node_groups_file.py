@@ -14,11 +14,11 @@ from kschedctl.objects.meta import KubeObject, ResourceList
 from kschedctl.objects.name_validation import label_key_problems, label_value_problems
 from kschedctl.objects.node import Taint
 from kschedctl.objects.quantity import QuantityError, parse_quantity
-from kschedctl.sources.document import load_document, raise_all
-from kschedctl.sources.line_map import FieldPath
-from kschedctl.sources.quantities import quantity_message
-from kschedctl.sources.schema_validation import packaged_schema, schema_errors
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.parsing.document import load_document, raise_all
+from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.schema_validation import packaged_schema, schema_errors
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.validation.quantities import quantity_message
 
 _HEADER_HINT: Final = "A node groups file begins with apiVersion: kschedctl.dev/v1alpha1 and kind: NodeGroups."
 

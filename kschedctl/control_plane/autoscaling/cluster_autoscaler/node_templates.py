@@ -20,7 +20,7 @@ from kschedctl.control_plane.autoscaling.results import AutoscalerName, NewNode
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus, Taint
-from kschedctl.objects.node_group_members import CLOUD_GROUP_LABELS, NODE_GROUP_ANNOTATION
+from kschedctl.objects.nodes.node_group_members import CLOUD_GROUP_LABELS, NODE_GROUP_ANNOTATION
 from kschedctl.objects.well_known import HOSTNAME
 
 _CONDITION_TAINT_NAMES: Final = (

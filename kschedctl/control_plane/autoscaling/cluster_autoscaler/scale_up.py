@@ -33,8 +33,8 @@ from kschedctl.control_plane.autoscaling.cluster_autoscaler.pending_pods import 
 from kschedctl.control_plane.autoscaling.results import NewNode, NoScaleUpCode, NoScaleUpReason, ScaleUp
 from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
-from kschedctl.objects.node_group_members import GKE_POOL
-from kschedctl.objects.phrases import join_with_or, plural
+from kschedctl.objects.nodes.node_group_members import GKE_POOL
+from kschedctl.objects.text.phrases import join_with_or, plural
 
 _ROUNDS_WITHOUT_SPARE_NODES: Final = 4
 """Spare nodes pay off only over many rounds, such as those of a topology spread."""

@@ -13,7 +13,7 @@ from kschedctl.control_plane.autoscaling.instance_types.ec2 import Ec2InstanceTy
 from kschedctl.control_plane.autoscaling.instance_types.model import ON_DEMAND, SPOT, InstanceType, Offering
 from kschedctl.errors import InputError
 from kschedctl.objects.meta import NodeSelectorRequirement, RawQuantity, ResourceList
-from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE
+from kschedctl.objects.pods.pod_requests import EPHEMERAL_STORAGE
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.well_known import ARCH, OS
 

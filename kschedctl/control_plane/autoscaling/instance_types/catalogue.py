@@ -15,11 +15,11 @@ from kschedctl.control_plane.autoscaling.instance_types.from_nodes import INSTAN
 from kschedctl.control_plane.autoscaling.instance_types.model import INSTANCE_TYPE
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.objects.node import Node
-from kschedctl.sources.document import Document, raise_all
 from kschedctl.sources.load import load
 from kschedctl.sources.node_templates import load_node_templates
-from kschedctl.sources.schema_validation import packaged_schema, schema_errors
-from kschedctl.sources.unknown_fields import unknown_field_text
+from kschedctl.sources.parsing.document import Document, raise_all
+from kschedctl.sources.parsing.schema_validation import packaged_schema, schema_errors
+from kschedctl.sources.validation.unknown_fields import unknown_field_text
 
 _HINT: Final = (
     "A catalogue begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Catalogue. "

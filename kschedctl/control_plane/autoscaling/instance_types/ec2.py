@@ -7,8 +7,8 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct, field
 
 from kschedctl.errors import InputError, KschedError
-from kschedctl.sources.document import Document, raise_all
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.parsing.document import Document, raise_all
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
 
 _Count = Annotated[int, Meta(ge=0, le=2**31 - 1)]
 _Rate = Annotated[float, Meta(ge=0, le=2**31 - 1)]

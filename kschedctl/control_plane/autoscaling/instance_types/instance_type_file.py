@@ -17,11 +17,11 @@ from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLab
 from kschedctl.control_plane.autoscaling.instance_types.model import InstanceType, InstanceTypes
 from kschedctl.errors import InputError, KschedError
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_selection import select_nodes
+from kschedctl.objects.nodes.node_selection import select_nodes
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import ARCH, OS
-from kschedctl.sources.document import load_document, raise_all
+from kschedctl.sources.parsing.document import load_document, raise_all
 
 
 class InstanceTypeFile(Struct, frozen=True):

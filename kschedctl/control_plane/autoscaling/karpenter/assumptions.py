@@ -16,7 +16,7 @@ from kschedctl.control_plane.autoscaling.results import NewNode
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.karpenter import CapacityBuffer, Ec2NodeClass, NodeClaim, NodeOverlay, NodePool
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod_requests import CPU, EPHEMERAL_STORAGE, MEMORY, is_extended_resource, pod_requests
+from kschedctl.objects.pods.pod_requests import CPU, EPHEMERAL_STORAGE, MEMORY, is_extended_resource, pod_requests
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.well_known import INSTANCE_TYPE
 

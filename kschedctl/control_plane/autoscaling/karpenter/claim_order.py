@@ -6,7 +6,7 @@ from bisect import bisect_left, bisect_right
 from functools import lru_cache
 from typing import Final, Generic, TypeVar
 
-from kschedctl.objects.go_sort import INSERTION_LIMIT, go_sort
+from kschedctl.objects.go.sort import INSERTION_LIMIT, go_sort
 
 T = TypeVar("T")
 

@@ -8,9 +8,9 @@ from typing import Final, Protocol, TypeVar
 
 from kschedctl.control_plane.autoscaling.karpenter.resources import Amounts, parse_amounts
 from kschedctl.objects.karpenter import NodeClaim
-from kschedctl.objects.karpenter_labels import INITIALIZED, REGISTERED
 from kschedctl.objects.meta import ResourceList, TopLevel
 from kschedctl.objects.node import Node, Taint, allocatable_of
+from kschedctl.objects.nodes.karpenter_labels import INITIALIZED, REGISTERED
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT

@@ -11,10 +11,10 @@ from kschedctl.control_plane.autoscaling.karpenter.instance_type_table import In
 from kschedctl.control_plane.autoscaling.karpenter.pod_batch import is_owned_by_kind
 from kschedctl.control_plane.autoscaling.karpenter.requirements import ANY_VALUE, single_value
 from kschedctl.control_plane.workloads.deletion_order import DELETION_COST
-from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.go.semantics import parse_int
 from kschedctl.objects.karpenter import DISRUPTION_COST
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import ZONE
 

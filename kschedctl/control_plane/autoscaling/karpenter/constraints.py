@@ -21,7 +21,7 @@ from kschedctl.objects.constraints import (
 from kschedctl.objects.meta import NodeSelectorTerm
 from kschedctl.objects.node import Taint
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.pods.tolerations import is_tolerated
 
 PREFER_NO_SCHEDULE_TOLERATION: Final = Toleration(operator="Exists", effect="PreferNoSchedule")
 _WEIGHT: Final = attrgetter("weight")

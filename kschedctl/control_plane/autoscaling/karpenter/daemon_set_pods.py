@@ -18,9 +18,9 @@ from kschedctl.control_plane.autoscaling.karpenter.requirements import Requireme
 from kschedctl.control_plane.autoscaling.karpenter.resources import host_ports, pod_request_amounts
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.containers import Container
-from kschedctl.objects.karpenter_labels import is_well_known
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Taint
+from kschedctl.objects.nodes.karpenter_labels import is_well_known
 from kschedctl.objects.pod import Pod
 from kschedctl.products.add_on_versions import Version
 

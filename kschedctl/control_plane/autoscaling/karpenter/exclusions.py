@@ -9,7 +9,7 @@ from kschedctl.control_plane.autoscaling.instance_types.aws_labels import PREFIX
 from kschedctl.control_plane.autoscaling.instance_types.model import INSTANCE_TYPE
 from kschedctl.control_plane.autoscaling.karpenter.instance_type_table import InstanceTypeTable
 from kschedctl.control_plane.autoscaling.karpenter.requirements import ANY_VALUE, Requirements
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE
 from kschedctl.objects.well_known import ZONE
 
 _FAMILY: Final = f"{PREFIX}family"

@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from kschedctl.objects.karpenter import NodeClaim
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import MEMORY, pod_requests, to_saturated_units
+from kschedctl.objects.pods.pod_requests import MEMORY, pod_requests, to_saturated_units
 from kschedctl.objects.quantity import ZERO, parse_quantity
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.text.units import format_distinct_amounts
 
 
 class MemoryShortfall(NamedTuple):

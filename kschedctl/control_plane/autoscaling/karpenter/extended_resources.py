@@ -15,9 +15,9 @@ from kschedctl.control_plane.autoscaling.karpenter.instance_type_table import In
 from kschedctl.control_plane.autoscaling.karpenter.requirements import build_terms, conflicting_key
 from kschedctl.control_plane.autoscaling.karpenter.resources import Amounts, parse_amounts
 from kschedctl.objects.karpenter import NodeClaim, NodeOverlay, NodeOverlaySpec, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL, is_well_known
 from kschedctl.objects.meta import ResourceList
-from kschedctl.objects.pod_requests import is_extended_resource
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL, is_well_known
+from kschedctl.objects.pods.pod_requests import is_extended_resource
 
 
 class ReportedCapacity:

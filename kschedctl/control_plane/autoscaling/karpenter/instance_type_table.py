@@ -24,9 +24,9 @@ from kschedctl.control_plane.autoscaling.karpenter.requirements import (
     single_value,
 )
 from kschedctl.control_plane.autoscaling.karpenter.resources import Amounts, parse_amounts
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, NODE_POOL, ZONE_ID, is_well_known
 from kschedctl.objects.meta import ResourceList
-from kschedctl.objects.pod_requests import MEMORY
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE, NODE_POOL, ZONE_ID, is_well_known
+from kschedctl.objects.pods.pod_requests import MEMORY
 from kschedctl.objects.well_known import REGION, ZONE
 
 OFFERING_KEYS: Final = (ZONE, CAPACITY_TYPE, ZONE_ID, REGION)

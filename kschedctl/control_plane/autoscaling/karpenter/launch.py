@@ -15,7 +15,7 @@ from kschedctl.control_plane.autoscaling.karpenter.node_classes import NodeClass
 from kschedctl.control_plane.autoscaling.karpenter.requirements import ANY_VALUE, Requirements, intersect, single_value
 from kschedctl.control_plane.autoscaling.results import AutoscalerName, NewNode
 from kschedctl.objects.karpenter import NodeClaim
-from kschedctl.objects.karpenter_labels import (
+from kschedctl.objects.nodes.karpenter_labels import (
     CAPACITY_TYPE,
     CAPACITY_TYPES,
     INITIALIZED,

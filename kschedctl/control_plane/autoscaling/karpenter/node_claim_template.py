@@ -34,7 +34,7 @@ from kschedctl.control_plane.autoscaling.karpenter.resources import (
     sum_amounts,
 )
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import INITIALIZED, NODE_POOL, REGISTERED, is_well_known
+from kschedctl.objects.nodes.karpenter_labels import INITIALIZED, NODE_POOL, REGISTERED, is_well_known
 from kschedctl.objects.well_known import HOSTNAME
 
 _NEW_HOSTNAME: Final = single_value("<new node>")

@@ -25,11 +25,11 @@ from kschedctl.control_plane.autoscaling.karpenter.instance_type_table import In
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.karpenter import Ec2NodeClass, Ec2NodeClassSpec, NodeClaim, NodeClassReference, NodeOverlaySpec
-from kschedctl.objects.karpenter_labels import NODE_POOL, ZONE_ID
 from kschedctl.objects.meta import ObjectMeta, RawQuantity, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL, ZONE_ID
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import CPU, MEMORY, PODS
+from kschedctl.objects.pods.pod_requests import CPU, MEMORY, PODS
 from kschedctl.objects.quantity import Quantity, is_quantity, parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import ARCH, OS, REGION

@@ -21,7 +21,7 @@ from kschedctl.control_plane.autoscaling.karpenter.requirements import (
 )
 from kschedctl.control_plane.autoscaling.karpenter.settings import KarpenterSettings
 from kschedctl.control_plane.autoscaling.karpenter.topology_group import TopologyKind, TopologyRule
-from kschedctl.objects.karpenter_labels import is_well_known
+from kschedctl.objects.nodes.karpenter_labels import is_well_known
 from kschedctl.objects.well_known import HOSTNAME
 
 _MAX_TIE_COMBINATIONS: Final = 256

@@ -23,10 +23,10 @@ from kschedctl.objects.apps import ReplicaSet, ReplicationController, StatefulSe
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.core import PodDisruptionBudget, Service
 from kschedctl.objects.karpenter import DISRUPTED_TAINT, DO_NOT_DISRUPT
-from kschedctl.objects.karpenter_labels import NODE_POOL, is_restricted, requirement_problem
 from kschedctl.objects.meta import LabelSelector, LabelSelectorRequirement, NodeSelectorRequirement
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL, is_restricted, requirement_problem
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import CPU, MEMORY
+from kschedctl.objects.pods.pod_requests import CPU, MEMORY
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.products.add_on_versions import Version
 

@@ -22,7 +22,7 @@ from kschedctl.control_plane.autoscaling.karpenter.pod_batch import PodBatch, Po
 from kschedctl.control_plane.autoscaling.karpenter.settings import KarpenterSettings
 from kschedctl.control_plane.autoscaling.karpenter.topology import TopologyTracker
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.objects.pod import Pod
 
 _MAX_INSTANCE_TYPES: Final = 600

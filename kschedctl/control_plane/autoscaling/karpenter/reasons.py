@@ -23,10 +23,10 @@ from kschedctl.control_plane.autoscaling.karpenter.pod_batch import PodData
 from kschedctl.control_plane.autoscaling.karpenter.requirements import ABSENT, ANY_VALUE, Requirements, ValueSet
 from kschedctl.control_plane.autoscaling.karpenter.resources import NODES, in_scheduler_units
 from kschedctl.control_plane.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason, PoolLimit
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, NODE_POOL, is_well_known
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod_requests import CPU, MEMORY
-from kschedctl.objects.units import format_distinct_amounts, format_quantity, format_resource_amount
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE, NODE_POOL, is_well_known
+from kschedctl.objects.pods.pod_requests import CPU, MEMORY
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_distinct_amounts, format_quantity, format_resource_amount
 from kschedctl.objects.well_known import ARCH, HOSTNAME, OS, ZONE
 from kschedctl.products.node_pool_edits import PREFERRED_LABELS, platform_that_owns
 

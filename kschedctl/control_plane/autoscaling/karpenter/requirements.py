@@ -8,10 +8,10 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.go.semantics import parse_int
 from kschedctl.objects.karpenter import NodeClaimRequirement
-from kschedctl.objects.karpenter_labels import NORMALIZED_LABELS
 from kschedctl.objects.meta import NodeSelectorRequirement
+from kschedctl.objects.nodes.karpenter_labels import NORMALIZED_LABELS
 
 
 class ValueSet(Struct, frozen=True, cache_hash=True):

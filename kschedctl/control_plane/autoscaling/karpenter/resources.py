@@ -8,7 +8,7 @@ from typing import Final, TypeAlias
 from kschedctl.objects.grouping import sum_by_key
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import CPU, PODS, ResizeRules, pod_requests_with_status
+from kschedctl.objects.pods.pod_requests import CPU, PODS, ResizeRules, pod_requests_with_status
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.add_on_versions import SIDECAR_PORTS_COUNT, Version
 

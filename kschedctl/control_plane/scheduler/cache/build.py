@@ -15,7 +15,7 @@ from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.content import paused_gc
+from kschedctl.sources.files.content import paused_gc
 
 
 def build_cluster(

@@ -8,7 +8,7 @@ import numpy as np
 from msgspec import Struct
 
 from kschedctl.control_plane.scheduler.cache.arrays import Ints, Mask
-from kschedctl.objects.go_semantics import float_to_int64
+from kschedctl.objects.go.semantics import float_to_int64
 from kschedctl.objects.node import ContainerImage, Node
 
 

@@ -16,7 +16,7 @@ from kschedctl.control_plane.scheduler.cache.node_labels import LabelColumn, Nod
 from kschedctl.control_plane.scheduler.cache.node_order import ZoneKey, order_by_zone, zone_key
 from kschedctl.control_plane.scheduler.cache.resource_index import ResourceIndex, pad_columns
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import NodeTerm, Requirement
 

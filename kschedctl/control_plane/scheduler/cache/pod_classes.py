@@ -16,9 +16,9 @@ from kschedctl.control_plane.scheduler.cache.label_groups import LabelGroups
 from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
 from kschedctl.control_plane.scheduler.cache.pod_demand import DemandCache, PodDemand, resize_key
 from kschedctl.control_plane.scheduler.cache.resource_index import ResourceIndex, pad_columns
-from kschedctl.objects.go_semantics import INT64_MAX, clamp_int64, wrap_int64
+from kschedctl.objects.go.semantics import INT64_MAX, clamp_int64, wrap_int64
 from kschedctl.objects.pod import PodSpec, PodStatus
-from kschedctl.objects.pod_requests import ResizeRules
+from kschedctl.objects.pods.pod_requests import ResizeRules
 from kschedctl.objects.selectors import Selector
 
 _MAX_LOOP: Final = 64

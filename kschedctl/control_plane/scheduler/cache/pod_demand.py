@@ -10,7 +10,7 @@ from msgspec import Struct
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.scheduler.cache.host_ports import HostPort
 from kschedctl.objects.pod import ContainerStatus, PodSpec, PodStatus
-from kschedctl.objects.pod_requests import (
+from kschedctl.objects.pods.pod_requests import (
     RESIZE_PENDING,
     ResizeRules,
     fit_score_requests,

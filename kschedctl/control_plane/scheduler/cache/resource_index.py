@@ -7,8 +7,8 @@ from collections.abc import Mapping
 import numpy as np
 
 from kschedctl.control_plane.scheduler.cache.arrays import Ints
-from kschedctl.objects.go_semantics import wrap_int64
-from kschedctl.objects.pod_requests import is_scalar_resource, to_resource_units, to_saturated_units
+from kschedctl.objects.go.semantics import wrap_int64
+from kschedctl.objects.pods.pod_requests import is_scalar_resource, to_resource_units, to_saturated_units
 from kschedctl.objects.quantity import Quantity
 
 CPU = 0

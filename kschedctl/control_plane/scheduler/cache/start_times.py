@@ -12,7 +12,7 @@ import numpy as np
 
 from kschedctl.control_plane.scheduler.cache.arrays import Ints
 from kschedctl.control_plane.scheduler.cache.pod_table import PodTableCursor
-from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
+from kschedctl.objects.go.semantics import INT64_MAX, INT64_MIN
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.cache.state import ClusterState

@@ -21,7 +21,7 @@ from kschedctl.control_plane.scheduler.framework.scoring import ScorePhase
 from kschedctl.control_plane.scheduler.framework.status import Background, Code, Detail, Status
 from kschedctl.control_plane.scheduler.preemption.result import PreemptionResult
 from kschedctl.errors import StaleDecisionError
-from kschedctl.objects.upstream_bug import UpstreamBug
+from kschedctl.objects.reporting.upstream_bug import UpstreamBug
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from kschedctl.control_plane.scheduler.dra.devices import CapacityPolicy, CapacityRange, ParsedCapacity, ParsedDevice
-from kschedctl.objects.go_semantics import truncating_div, wrap_int64
+from kschedctl.objects.go.semantics import truncating_div, wrap_int64
 
 Consumption = dict[str, int]
 """Consumed amounts in nano units, by capacity name."""

@@ -11,7 +11,7 @@ from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.scheduler.dra.version_rules import DeviceRules
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.pod import PodResourceClaim
-from kschedctl.objects.upstream_bug import UpstreamBug
+from kschedctl.objects.reporting.upstream_bug import UpstreamBug
 
 ClaimLookup = Callable[[str, str], ResourceClaim | None]
 """A function that looks up a ResourceClaim by namespace and name."""

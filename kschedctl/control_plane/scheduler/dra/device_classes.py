@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from kschedctl.control_plane.scheduler.dra.version_rules import ExtendedResourceRules
 from kschedctl.objects.dra import DeviceClass
-from kschedctl.objects.pod_requests import is_extended_resource
+from kschedctl.objects.pods.pod_requests import is_extended_resource
 
 IMPLICIT_PREFIX = "deviceclass.resource.kubernetes.io/"
 """Every DeviceClass implicitly backs the extended resource named by this prefix and the class name."""

@@ -14,8 +14,8 @@ from kschedctl.control_plane.scheduler.dra.trace import IN_USE, RejectedDevices,
 from kschedctl.objects.dra import AllocationResult, ResourceClaim
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_devices, format_names, plural
 from kschedctl.objects.selectors import NodeTerm
+from kschedctl.objects.text.phrases import format_devices, format_names, plural
 
 _MAX_NAMES_SHOWN = 4
 """How many devices or ResourceClaims to name before counting the rest."""

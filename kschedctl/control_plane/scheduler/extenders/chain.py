@@ -16,7 +16,7 @@ from kschedctl.control_plane.scheduler.extenders.transport import ExtenderCallEr
 from kschedctl.control_plane.scheduler.framework.configuration import Extender
 from kschedctl.control_plane.scheduler.framework.scoring import ScoreColumn
 from kschedctl.control_plane.scheduler.framework.status import Code, Status
-from kschedctl.objects.go_semantics import wrap_int64
+from kschedctl.objects.go.semantics import wrap_int64
 from kschedctl.objects.node import Node
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kschedctl.control_plane.scheduler.extenders.transport import ExtenderCall, ExtenderCallError, HttpReply, Transport
 from kschedctl.errors import InputError, Place, UnrecordedCallError
-from kschedctl.sources.untrusted_json import parse_json
+from kschedctl.sources.parsing.untrusted_json import parse_json
 
 _HEADER: Final = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ExtenderRecording"}
 

@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Struct
 
 from kschedctl.control_plane.scheduler.extenders.transport import ExtenderCallError
-from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
+from kschedctl.objects.go.semantics import INT64_MAX, INT64_MIN
 from kschedctl.objects.node import Node
 
 _JSON: Final = json.JSONDecoder()

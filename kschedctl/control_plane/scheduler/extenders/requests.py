@@ -10,7 +10,7 @@ import msgspec
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.manifest_spec import ManifestPodSpec, without_manifest
 from kschedctl.objects.node import Node
-from kschedctl.sources.untyped_data import overlay
+from kschedctl.sources.parsing.untyped_data import overlay
 
 Json = dict[str, Any]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from kschedctl.control_plane.scheduler.cache.arrays import Ints
-from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
+from kschedctl.objects.go.semantics import INT64_MAX, INT64_MIN
 
 
 def saturating_add(left: Ints, right: Ints | int) -> Ints:

@@ -14,7 +14,7 @@ from kschedctl.control_plane.scheduler.cache.node_rows import Rows
 from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
 from kschedctl.control_plane.scheduler.framework.status import Status
-from kschedctl.objects.upstream_bug import UpstreamBug
+from kschedctl.objects.reporting.upstream_bug import UpstreamBug
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord

@@ -8,7 +8,7 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, HeldDevice
-from kschedctl.objects.upstream_bug import UpstreamBug
+from kschedctl.objects.reporting.upstream_bug import UpstreamBug
 
 
 class Code(IntEnum):

@@ -64,7 +64,7 @@ from kschedctl.control_plane.scheduler.plugins.dra_node_resources import (
 from kschedctl.control_plane.scheduler.plugins.dra_node_selectors import NodeSelectorCache
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod_groups import PodGroup
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
 
 GROUP_CLAIMS_FREED = "deallocation and deletion of ResourceClaims completed"
 

@@ -17,7 +17,7 @@ from kschedctl.control_plane.scheduler.framework.plugin import PluginContext
 from kschedctl.control_plane.scheduler.plugins.allocatable_groups import AllocatableGroupCache
 from kschedctl.control_plane.scheduler.plugins.resource_scoring import ScoredResource
 from kschedctl.objects.dra import DeviceClass
-from kschedctl.objects.pod_requests import is_extended_resource, is_scalar_resource
+from kschedctl.objects.pods.pod_requests import is_extended_resource, is_scalar_resource
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.dra.class_counts import ClassCounts

@@ -14,7 +14,7 @@ from kschedctl.control_plane.scheduler.dra.version_rules import DeviceRules
 from kschedctl.control_plane.scheduler.framework.status import Code
 from kschedctl.objects.containers import Container
 from kschedctl.objects.pod import ExtraNodeResources, NodeAllocatableClaimStatus, PodStatus
-from kschedctl.objects.pod_requests import (
+from kschedctl.objects.pods.pod_requests import (
     CPU,
     EPHEMERAL_STORAGE,
     HUGEPAGES_PREFIX,
@@ -30,7 +30,7 @@ from kschedctl.objects.pod_requests import (
     requests_with_devices,
 )
 from kschedctl.objects.quantity import ZERO
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.text.units import format_quantity
 
 Rejection = tuple[Code, tuple[str, ...]]
 

@@ -17,7 +17,7 @@ from kschedctl.control_plane.scheduler.framework.plugin_spec import PluginSpec, 
 from kschedctl.control_plane.scheduler.plugins.dra_extended_resources import DeviceBackedResources
 from kschedctl.control_plane.scheduler.plugins.resource_scoring import ScoredResource
 from kschedctl.control_plane.scheduler.plugins.signatures import SignatureFragments, requests_signature
-from kschedctl.objects.go_semantics import INT64_MIN, wrap_int64
+from kschedctl.objects.go.semantics import INT64_MIN, wrap_int64
 
 _MIN_INT64 = float(INT64_MIN)
 

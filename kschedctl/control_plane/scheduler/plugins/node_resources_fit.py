@@ -38,8 +38,8 @@ from kschedctl.control_plane.scheduler.plugins.resource_scoring import (
     scored_requests,
 )
 from kschedctl.control_plane.scheduler.plugins.signatures import SignatureFragments, requests_signature
-from kschedctl.objects.pod_requests import is_extended_resource
-from kschedctl.objects.units import format_in_one_unit
+from kschedctl.objects.pods.pod_requests import is_extended_resource
+from kschedctl.objects.text.units import format_in_one_unit
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import ResourceSpec

@@ -17,7 +17,7 @@ from kschedctl.control_plane.scheduler.framework.status import Code, Detail
 from kschedctl.control_plane.scheduler.framework.verdicts import PASS, Verdicts
 from kschedctl.control_plane.scheduler.plugins.signatures import SignatureFragments, tolerations_signature
 from kschedctl.objects.node import Taint
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
 
 REASON = "node(s) were unschedulable"

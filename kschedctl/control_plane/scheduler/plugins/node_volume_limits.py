@@ -31,7 +31,7 @@ from kschedctl.control_plane.scheduler.volumes.attachments import (
 from kschedctl.control_plane.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.control_plane.scheduler.volumes.csi_nodes import NO_LIMIT, CountedPlugins
-from kschedctl.objects.units import ATTACHMENTS_PREFIX
+from kschedctl.objects.text.units import ATTACHMENTS_PREFIX
 
 REASON = "node(s) exceed max volume count"
 

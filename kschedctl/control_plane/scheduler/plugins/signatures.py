@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
-from kschedctl.objects.go_semantics import wrap_int64
+from kschedctl.objects.go.semantics import wrap_int64
 from kschedctl.objects.meta import NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.pods.pod_requests import pod_requests, to_resource_units
 
 SignatureFragments = Mapping[str, object]
 

@@ -27,8 +27,8 @@ from kschedctl.control_plane.scheduler.framework.plugin import PluginContext
 from kschedctl.control_plane.scheduler.plugins.default_selector import default_selector
 from kschedctl.control_plane.scheduler.plugins.node_affinity import required_node_mask
 from kschedctl.objects.constraints import TopologySpreadConstraint
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.selectors import Requirement, Selector, parse_label_selector
-from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 
 DO_NOT_SCHEDULE: Final = "DoNotSchedule"

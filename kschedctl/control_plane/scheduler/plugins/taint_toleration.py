@@ -23,7 +23,7 @@ from kschedctl.control_plane.scheduler.plugins.explanations.taints import soft_t
 from kschedctl.control_plane.scheduler.plugins.signatures import SignatureFragments, tolerations_signature
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.node import Taint
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.pods.tolerations import is_tolerated
 
 UNTOLERATED_TAINT = "node(s) had untolerated taint"
 REASON = f"{UNTOLERATED_TAINT}(s)"

@@ -31,7 +31,7 @@ from kschedctl.control_plane.scheduler.volumes.pod_volumes import (
     classify_claims,
 )
 from kschedctl.control_plane.scheduler.volumes.utilization import utilizations
-from kschedctl.objects.go_semantics import quote, round_half_away
+from kschedctl.objects.go.semantics import quote, round_half_away
 
 REASON_NODE_CONFLICT = "node(s) didn't match PersistentVolume's node affinity"
 REASON_BIND_CONFLICT = "node(s) didn't find available persistent volumes to bind"

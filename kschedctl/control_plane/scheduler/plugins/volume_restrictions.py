@@ -20,7 +20,7 @@ from kschedctl.control_plane.scheduler.plugins.volume_plugin import VolumePlugin
 from kschedctl.control_plane.scheduler.volumes.claims import READ_WRITE_ONCE_POD, ClaimKey, claim_uses
 from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.control_plane.scheduler.volumes.legacy_disks import LegacyDisk, legacy_disks
-from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.go.semantics import quote
 
 REASON_DISK_CONFLICT = "node(s) had no available disk"
 REASON_READ_WRITE_ONCE_POD_CONFLICT = (

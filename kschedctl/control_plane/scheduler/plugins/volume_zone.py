@@ -25,7 +25,7 @@ from kschedctl.control_plane.scheduler.volumes.zones import (
     violating_nodes,
     zone_constraints,
 )
-from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.go.semantics import quote
 
 REASON = "node(s) had no available volume zone"
 

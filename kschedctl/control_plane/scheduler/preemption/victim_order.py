@@ -9,7 +9,7 @@ from kschedctl.control_plane.scheduler.cache.arrays import Ints
 from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, start_times
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.control_plane.scheduler.framework.versions import VersionBehavior
-from kschedctl.objects.go_sort import INSERTION_LIMIT, go_sort
+from kschedctl.objects.go.sort import INSERTION_LIMIT, go_sort
 
 
 class PotentialVictims(Struct, frozen=True):

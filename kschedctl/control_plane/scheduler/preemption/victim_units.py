@@ -15,7 +15,7 @@ from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.control_plane.scheduler.framework.versions import OLDEST, VersionBehavior
 from kschedctl.control_plane.scheduler.preemption.pdb_index import PdbIndex
 from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.objects.go_sort import go_sort
+from kschedctl.objects.go.sort import go_sort
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
 
 

@@ -19,7 +19,7 @@ from kschedctl.control_plane.scheduler.queue.clock import Clock
 from kschedctl.objects.meta import Condition, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import TERMINAL_PHASES
-from kschedctl.objects.pod_requests import RESIZE_EVALUATED, RESIZE_EVALUATED_REASON
+from kschedctl.objects.pods.pod_requests import RESIZE_EVALUATED, RESIZE_EVALUATED_REASON
 
 DEFAULT_GRACE_SECONDS: Final = 30
 

@@ -12,9 +12,9 @@ from kschedctl.control_plane.scheduler.queue.api_server import ApiServer
 from kschedctl.control_plane.scheduler.queue.timed_changes import create_object, delete_object, find_object, put_object
 from kschedctl.errors import InputError, UnsupportedError
 from kschedctl.objects.kinds import KIND_BY_GVK, KINDS
-from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.quantities import QuantityCheck, quantity_message
+from kschedctl.objects.patches.merge_patch import merge_patch
+from kschedctl.sources.validation.quantities import QuantityCheck, quantity_message
 
 ACTIONS: Final = ("create", "update", "patch", "delete")
 

@@ -28,7 +28,7 @@ from kschedctl.control_plane.scheduler.volumes.pod_volumes import PodVolumes
 from kschedctl.control_plane.scheduler.volumes.provisioning import Provisioning, ProvisionOptions
 from kschedctl.control_plane.scheduler.volumes.static_matching import NO_VOLUME, VolumePool
 from kschedctl.control_plane.scheduler.volumes.topology import NodeLabelColumns, NodeTopology, affinity_terms
-from kschedctl.objects.go_sort import go_sort
+from kschedctl.objects.go.sort import go_sort
 from kschedctl.objects.selectors import Selector, SelectorError, parse_label_selector
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from kschedctl.control_plane.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.control_plane.scheduler.volumes.claims import PodWithVolumes, claim_class_name, claim_uses
 from kschedctl.control_plane.scheduler.volumes.pod_volumes import UnusableClaim, VolumeClaimProblem, classify_claims
-from kschedctl.objects.phrases import missing_object_hint
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.text.phrases import missing_object_hint
 
 
 def storage_hint(pod: PodWithVolumes, catalog: StorageCatalog) -> str | None:

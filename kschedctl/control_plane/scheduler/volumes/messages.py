@@ -14,7 +14,7 @@ from kschedctl.control_plane.scheduler.volumes.topology import (
     allowed_topology_terms,
 )
 from kschedctl.objects.selectors import Requirement
-from kschedctl.objects.units import CLASS_STORAGE_PREFIX, format_resource_amount
+from kschedctl.objects.text.units import CLASS_STORAGE_PREFIX, format_resource_amount
 from kschedctl.objects.well_known import BETA_REGION, BETA_ZONE, HOSTNAME, REGION, ZONE
 
 _PHRASE_BY_LABEL = {

@@ -8,7 +8,7 @@ from kschedctl.control_plane.scheduler.volumes.binding import BindingResult
 from kschedctl.control_plane.scheduler.volumes.claims import requested_storage, volume_capacity
 from kschedctl.control_plane.scheduler.volumes.provisioning import NO_CAPACITY
 from kschedctl.control_plane.scheduler.volumes.static_matching import NO_VOLUME
-from kschedctl.objects.go_semantics import truncating_div
+from kschedctl.objects.go.semantics import truncating_div
 from kschedctl.objects.quantity import parse_quantity
 
 MAX_UTILIZATION = 100

@@ -15,12 +15,12 @@ from msgspec import Struct
 
 from kschedctl.control_plane.admission.stored_form import stored_form
 from kschedctl.control_plane.workloads.merge.history import ApplyHistory, Strategy
-from kschedctl.objects.json_patch import Operation, pointer, value_at
-from kschedctl.objects.keyed_paths import KeyedPath, Token, field_name, members_of, patched_member
+from kschedctl.objects.digests.template_digest import normalized
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.template_digest import normalized
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.objects.patches.json_patch import Operation, pointer, value_at
+from kschedctl.objects.patches.keyed_paths import KeyedPath, Token, field_name, members_of, patched_member
+from kschedctl.sources.parsing.line_map import FieldPath
 
 REPLICAS: Final = ("spec", "replicas")
 _SCALABLE_KINDS: Final = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet")

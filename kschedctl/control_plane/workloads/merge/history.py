@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kschedctl.objects.keyed_paths import KeyedPath
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import FieldOwnership
+from kschedctl.objects.patches.keyed_paths import KeyedPath
 from kschedctl.products.appliers import APPLIERS, KUBECTL, Applier
-from kschedctl.sources.applied_fields import NO_MANAGER, field_digest, unapplied_fields
+from kschedctl.sources.applied.applied_fields import NO_MANAGER, field_digest, unapplied_fields
 
 _EVERY_FIELD: Final = frozenset([field_digest(())])
 

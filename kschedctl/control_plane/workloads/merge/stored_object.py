@@ -19,7 +19,7 @@ from kschedctl.objects.manifest_spec import ManifestPodSpec, with_pod_spec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
-from kschedctl.sources.kept_annotations import SETTING_ANNOTATIONS
+from kschedctl.sources.applied.kept_annotations import SETTING_ANNOTATIONS
 
 _T = TypeVar("_T", bound=TopLevel)
 

@@ -22,10 +22,10 @@ from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import MISTAKE_KINDS, NODE_KINDS, FixKind, Trait
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, changes_of
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.node import Node
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.taint_roles import is_control_plane, is_status_taint
+from kschedctl.objects.nodes.taint_roles import is_control_plane, is_status_taint
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.whatif.changes.changes import AddNode
 
 Causes = Mapping[WorkloadKey, BlockCause]

@@ -27,8 +27,8 @@ from kschedctl.diagnosis.causes.nodes.taint_fixes import DRAINED_COST_FACTOR
 from kschedctl.diagnosis.causes.steps.candidate_fix import placed_on
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, FixScope, Proof, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps, changes_of
-from kschedctl.objects.loss import LossKind
-from kschedctl.objects.phrases import join_sentences
+from kschedctl.objects.reporting.loss import LossKind
+from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.whatif.changes.changes import Change, Cordon
 
 _Report = TypeVar("_Report", bound=Struct)

@@ -14,7 +14,7 @@ from kschedctl.diagnosis.causes.steps.description import causes_outage, gives_wa
 from kschedctl.diagnosis.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.loss import LossKind
+from kschedctl.objects.reporting.loss import LossKind
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index
 

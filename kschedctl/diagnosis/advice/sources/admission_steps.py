@@ -29,20 +29,20 @@ from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.diagnosis.causes.steps.suspect import WITNESSES, SuspectField, Tokens
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.json_patch import (
+from kschedctl.objects.patches.json_patch import (
     Operation,
     add_op,
     add_with_parents,
     apply_patch,
     pointer,
 )
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import Quantity, parse_quantity
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_quantity
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.object_changes import JsonPatch
 
 _STARTING_REQUESTS: Final = {"cpu": "100m", "memory": "128Mi"}

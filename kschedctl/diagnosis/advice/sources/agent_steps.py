@@ -14,11 +14,11 @@ from kschedctl.diagnosis.advice.workload_changes import patch_changes
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
-from kschedctl.objects.json_patch import fitted_patch
-from kschedctl.simulation.added_nodes import Lack
-from kschedctl.simulation.agents.evidence import AgentEvidence
-from kschedctl.simulation.agents.needs import is_needed_by_tracked
-from kschedctl.simulation.agents.new_nodes import lacks_of_copy
+from kschedctl.objects.patches.json_patch import fitted_patch
+from kschedctl.simulation.nodes.agents.evidence import AgentEvidence
+from kschedctl.simulation.nodes.agents.needs import is_needed_by_tracked
+from kschedctl.simulation.nodes.agents.new_nodes import lacks_of_copy
+from kschedctl.simulation.state.added_nodes import Lack
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.template_proposals import add_toleration, in_template
 

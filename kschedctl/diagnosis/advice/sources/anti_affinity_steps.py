@@ -22,9 +22,9 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.diagnosis.causes.steps.suspect import REQUIRED, SuspectField
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
-from kschedctl.objects.json_patch import Operation, add_op, pointer, remove_op, value_at
-from kschedctl.objects.phrases import join_sentences
+from kschedctl.objects.patches.json_patch import Operation, add_op, pointer, remove_op, value_at
 from kschedctl.objects.selectors import lenient_selector
+from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.template_proposals import in_template

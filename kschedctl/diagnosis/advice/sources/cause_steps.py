@@ -32,7 +32,7 @@ from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.diagnosis.causes.steps.suspect import Suspect
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import Operation, fitted_patch, split_pointer
+from kschedctl.objects.patches.json_patch import Operation, fitted_patch, split_pointer
 from kschedctl.objects.well_known import VERSION_LABELS
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.whatif.changes.object_changes import AddObject, reference_key

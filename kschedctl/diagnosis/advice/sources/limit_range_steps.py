@@ -24,7 +24,7 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.diagnosis.causes.steps.suspect import SuspectField, Tokens
 from kschedctl.objects.core import LimitRange
-from kschedctl.objects.json_patch import (
+from kschedctl.objects.patches.json_patch import (
     add_op,
     add_with_parents,
     apply_patch,
@@ -36,7 +36,7 @@ from kschedctl.objects.json_patch import (
     value_at,
 )
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import parse_quantities, to_resource_units
+from kschedctl.objects.pods.pod_requests import parse_quantities, to_resource_units
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.whatif.changes.object_changes import JsonPatch
 

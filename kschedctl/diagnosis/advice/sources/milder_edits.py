@@ -19,8 +19,8 @@ from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.resources.request_fixes import quantity_text
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.suspect import REQUIRED, Suspect, SuspectField, field_label
-from kschedctl.objects.json_patch import add_op, pointer, remove_op, split_pointer, value_at
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.patches.json_patch import add_op, pointer, remove_op, split_pointer, value_at
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 
 _CPU_FIELDS: Final = ("/requests/cpu", "/limits/cpu")

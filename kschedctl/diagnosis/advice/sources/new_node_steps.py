@@ -22,13 +22,13 @@ from kschedctl.diagnosis.advice.trials import RUNS_FOR_ORDERS, Trials
 from kschedctl.diagnosis.causes.lost_groups import nodes_of_failing_groups, retired_pools
 from kschedctl.diagnosis.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
-from kschedctl.objects.pod_requests import host_ports
-from kschedctl.objects.unhealthy_devices import unhealthy_devices
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.node_pools import node_pool, pool_or_instance_type
+from kschedctl.objects.nodes.unhealthy_devices import unhealthy_devices
+from kschedctl.objects.pods.pod_requests import host_ports
 from kschedctl.objects.well_known import ZONE
-from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.targets import find_nodes

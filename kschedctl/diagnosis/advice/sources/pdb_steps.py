@@ -20,7 +20,7 @@ from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import object_key
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
-from kschedctl.simulation.disruption_budgets import PdbState
+from kschedctl.simulation.eviction.disruption_budgets import PdbState
 from kschedctl.whatif.disruption.drain import DrainSimulation
 
 

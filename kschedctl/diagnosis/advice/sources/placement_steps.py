@@ -13,7 +13,7 @@ from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
-from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, to_document
+from kschedctl.objects.patches.json_patch import Operation, add_op, add_with_parents, to_document
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.scenarios.check_results import ExpectationResult

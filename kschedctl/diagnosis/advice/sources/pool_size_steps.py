@@ -16,7 +16,7 @@ from kschedctl.diagnosis.advice.question import Failures
 from kschedctl.diagnosis.advice.trials import Trials
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.whatif.changes.replace_pool import ReplacePool, merge_replacements
 from kschedctl.whatif.changes.targets import RemovedNodeError
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance

@@ -11,9 +11,9 @@ from kschedctl.diagnosis.advice.sources.proposal_steps import step_of_proposal
 from kschedctl.diagnosis.causes.steps.step import Steps
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.json_patch import add_op, remove_op
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.objects.patches.json_patch import add_op, remove_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.simulate import SimulationResult
 
 _CLASS_FIELD: Final = ("spec", "template", "spec", "priorityClassName")

@@ -19,10 +19,10 @@ from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.objects.apps import Job
-from kschedctl.objects.json_patch import Operation, fitted_patch, value_at
-from kschedctl.objects.phrases import join_sentences
+from kschedctl.objects.patches.json_patch import Operation, fitted_patch, value_at
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
 from kschedctl.whatif.changes.changes import Change, Delete

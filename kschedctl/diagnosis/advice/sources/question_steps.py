@@ -33,16 +33,16 @@ from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.diagnosis.causes.steps.suspect import SuspectField
 from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.text.phrases import format_names, plural
+from kschedctl.objects.text.units import format_quantity
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts
-from kschedctl.simulation.launch_failures import node_pool_failures
-from kschedctl.simulation.nodes import lasting_taints
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.nodes.lifecycle import lasting_taints
+from kschedctl.simulation.recorded.launch_failures import node_pool_failures
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
 from kschedctl.whatif.changes.changes import Change, Cordon, Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch

@@ -16,7 +16,7 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.well_known import ZONE
-from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.simulation.pods.tracked_pod import pod_count
 from kschedctl.whatif.changes.changes import AddNode, Change, TaintNodes
 
 _DEDICATED_KEY = "dedicated"

@@ -32,13 +32,13 @@ from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import Deployment, StatefulSet
-from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.phrases import format_names, join_sentences
+from kschedctl.objects.patches.json_patch import add_op, remove_op
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names, join_sentences
 from kschedctl.objects.well_known import OUT_OF_SERVICE_TAINT
-from kschedctl.simulation.pod_start import StartRule
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.pods.pod_start import StartRule
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Delete, TaintNodes

@@ -35,13 +35,13 @@ from kschedctl.diagnosis.causes.steps.suspect import WITNESSES, Suspect, naming_
 from kschedctl.diagnosis.causes.suspects.bisection import smallest_set
 from kschedctl.diagnosis.causes.suspects.differences import in_one_patch
 from kschedctl.errors import UsageError
+from kschedctl.objects.digests.template_digest import RESTARTED, SIMULATED_RESTART
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch
-from kschedctl.objects.phrases import join_sentences
-from kschedctl.objects.similar_names import is_similar
-from kschedctl.objects.template_digest import RESTARTED, SIMULATED_RESTART
-from kschedctl.simulation.operator_updates import earlier_pods
+from kschedctl.objects.patches.json_patch import Operation, add_with_parents, apply_patch
+from kschedctl.objects.text.phrases import join_sentences
+from kschedctl.objects.text.similar_names import is_similar
 from kschedctl.simulation.stages import BlockCode
+from kschedctl.simulation.workloads.operator_updates import earlier_pods
 from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.immutable_patches import is_recreated_by
 from kschedctl.whatif.changes.object_changes import JsonPatch

@@ -27,8 +27,8 @@ from kschedctl.diagnosis.causes.steps.candidate_fix import CandidateFix
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk, Trait
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps, changes_of
-from kschedctl.objects.json_patch import Operation, to_document, value_at
-from kschedctl.objects.phrases import format_names, join_sentences
+from kschedctl.objects.patches.json_patch import Operation, to_document, value_at
+from kschedctl.objects.text.phrases import format_names, join_sentences
 from kschedctl.whatif.changes.changes import AddNode, Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 

@@ -20,15 +20,15 @@ from kschedctl.control_plane.workloads.daemon_set import (
 )
 from kschedctl.diagnosis.causes.naming import kubectl_command, listed
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.json_patch import Operation, add_with_parents, to_document
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import nodes_phrase
+from kschedctl.objects.patches.json_patch import Operation, add_with_parents, to_document
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import required_node_affinity
-from kschedctl.objects.similar_names import closest_name
+from kschedctl.objects.text.phrases import nodes_phrase
+from kschedctl.objects.text.similar_names import closest_name
 from kschedctl.objects.well_known import NOT_READY_TAINT
-from kschedctl.simulation.agents.lookup import label_providers
-from kschedctl.simulation.network_plugins import is_network_plugin
+from kschedctl.simulation.nodes.agents.lookup import label_providers
+from kschedctl.simulation.nodes.network_plugins import is_network_plugin
 
 _STARTING: Final = ("ContainerCreating", "PodInitializing")
 _OTHER_MARKER_VALUE: Final = {"": "true", "true": ""}

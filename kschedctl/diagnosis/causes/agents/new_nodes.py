@@ -19,9 +19,9 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.node import Node
 from kschedctl.objects.selectors import required_node_affinity
-from kschedctl.simulation.added_nodes import Lack, Obstacle
-from kschedctl.simulation.agents.needs import is_needed_by
-from kschedctl.simulation.agents.new_nodes import lacks_of_copy
+from kschedctl.simulation.nodes.agents.needs import is_needed_by
+from kschedctl.simulation.nodes.agents.new_nodes import lacks_of_copy
+from kschedctl.simulation.state.added_nodes import Lack, Obstacle
 from kschedctl.simulation.store import Store
 
 _REJECTIONS_BY_LACK: Final = (CauseCode.VOLUME_TOPOLOGY, CauseCode.CSI_DRIVER_MISSING, CauseCode.DEVICES)

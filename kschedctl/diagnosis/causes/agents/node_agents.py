@@ -38,16 +38,16 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, patch_cand
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.volumes.claims import bound_volume_affinity, plugin_without_driver
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
-from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.patches.json_patch import Operation
 from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.text.phrases import lower_first
 from kschedctl.objects.well_known import NOT_READY_TAINT
 from kschedctl.products.accelerators import names_accelerator
-from kschedctl.simulation.agents.lookup import (
+from kschedctl.simulation.nodes.agents.lookup import (
     STARTUP_TAINT_SUFFIX,
     csi_plugins,
     device_drivers,
@@ -58,7 +58,7 @@ from kschedctl.simulation.agents.lookup import (
     product_word,
     startup_agents,
 )
-from kschedctl.simulation.network_plugins import is_network_plugin, nodes_without_network_plugin
+from kschedctl.simulation.nodes.network_plugins import is_network_plugin, nodes_without_network_plugin
 from kschedctl.whatif.own_nodes import NodeDemands, node_demands
 
 _LACKS: Final[dict[str, str]] = {

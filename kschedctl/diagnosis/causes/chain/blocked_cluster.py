@@ -23,10 +23,10 @@ from kschedctl.diagnosis.causes.owners import SettingOwners
 from kschedctl.diagnosis.causes.stages.base import StageCause
 from kschedctl.diagnosis.causes.stages.rollback import is_template_fault, running_replica_set, with_rollback
 from kschedctl.diagnosis.causes.suspects.kept_fields import kept_field_of, kept_field_sentences
-from kschedctl.objects.json_patch import Operation
-from kschedctl.simulation.records import Records
+from kschedctl.objects.patches.json_patch import Operation
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
 
 

@@ -41,7 +41,7 @@ from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Service
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import StorageClass
-from kschedctl.simulation.records import Records, pvc_names
+from kschedctl.simulation.recorded.records import Records, pvc_names
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store, pod_key

@@ -24,16 +24,16 @@ from kschedctl.diagnosis.causes.pods.awaited_pods import AwaitedPods
 from kschedctl.diagnosis.causes.refusals import with_recorded_rule
 from kschedctl.diagnosis.causes.stages.registry import cause_of_reason
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node, is_unreachable
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.api_state import TERMINATION_GRACE
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.state.api_state import TERMINATION_GRACE
 from kschedctl.simulation.store import Store, pod_key
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.shortfall_wording import terminating_wording
 from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
 

@@ -19,7 +19,7 @@ from kschedctl.diagnosis.causes.last_resorts import OTHER_ZONE
 from kschedctl.diagnosis.causes.naming import pools_scope
 from kschedctl.diagnosis.causes.steps.candidate import LastResort
 from kschedctl.objects.node import is_unreachable
-from kschedctl.objects.phrases import count_of_total, format_names, join_with_or, no_replica_text
+from kschedctl.objects.text.phrases import count_of_total, format_names, join_with_or, no_replica_text
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES, own_nodes

@@ -37,14 +37,14 @@ from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodEviction, Ref
 from kschedctl.diagnosis.causes.steps.kinds import MISTAKE_KINDS, FixKind, Risk
 from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.scheduling_cycle import nominated_candidate
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import plural
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.scheduler.scheduling_cycle import nominated_candidate
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 from kschedctl.whatif.stalled_rollouts import rollout_ends

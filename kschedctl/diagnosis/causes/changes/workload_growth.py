@@ -22,10 +22,10 @@ from kschedctl.diagnosis.causes.facts import FailedAttempt, pods_by_owner
 from kschedctl.diagnosis.causes.filter_wording import shortage_clause
 from kschedctl.diagnosis.causes.naming import NamedNodes
 from kschedctl.objects.apps import Deployment, StatefulSet
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
-from kschedctl.objects.units import format_request
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.pods.pod_requests import pod_requests, to_saturated_units
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import format_request
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 
 

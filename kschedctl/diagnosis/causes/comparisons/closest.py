@@ -31,15 +31,15 @@ from kschedctl.diagnosis.causes.facts import PodFacts
 from kschedctl.diagnosis.causes.inherited import FieldSources
 from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.mismatch import REPLICAS, Distance, Mismatch, missing_object, total_distance
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.taint_roles import is_status_taint
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.taint_roles import is_status_taint
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.mismatch import REPLICAS, Distance, Mismatch, missing_object, total_distance
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.well_known import CORDON_TAINT
-from kschedctl.simulation.node_edits import has_simulated_cordon
+from kschedctl.simulation.nodes.node_edits import has_simulated_cordon
 
 COMPARISONS: Final[Mapping[str, Callable[[PodFacts, ReasonGroup, Node], Iterator[Mismatch]]]] = {
     CauseCode.NODE_NAME: nodes.compare_node_fields,

@@ -34,7 +34,9 @@ from kschedctl.objects.dra import (
     ResourceClaimTemplate,
     ResourceSlice,
 )
-from kschedctl.objects.mismatch import (
+from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.reporting.mismatch import (
     POD_SPEC,
     REPLICAS,
     Distance,
@@ -47,10 +49,8 @@ from kschedctl.objects.mismatch import (
     name_distance,
     out_of_reach,
 )
-from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.similar_names import is_similar
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.similar_names import is_similar
 
 _Request = ExactDeviceRequest | DeviceSubRequest
 _WORD: Final = re.compile(r"\w+")

@@ -18,7 +18,11 @@ from kschedctl.diagnosis.causes.facts import PodFacts
 from kschedctl.diagnosis.causes.inherited import written_spec
 from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.diagnosis.causes.resources.request_parts import contributing_containers, sum_requests
-from kschedctl.objects.mismatch import (
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pods.pod_requests import parse_quantities, to_resource_units
+from kschedctl.objects.quantity import ZERO
+from kschedctl.objects.reporting.mismatch import (
     POD_SPEC,
     REPLICAS,
     Distance,
@@ -29,13 +33,9 @@ from kschedctl.objects.mismatch import (
     field_of,
     name_distance,
 )
-from kschedctl.objects.node import Node
-from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import parse_quantities, to_resource_units
-from kschedctl.objects.quantity import ZERO
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.selectors import Requirement
-from kschedctl.objects.similar_names import is_similar
+from kschedctl.objects.text.similar_names import is_similar
 from kschedctl.objects.well_known import CORDON_TAINT
 
 

@@ -26,8 +26,9 @@ from kschedctl.diagnosis.causes.owners import in_workload
 from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.mismatch import (
+from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.mismatch import (
     POD_SPEC,
     REPLICAS,
     REQUIRED_TERMS,
@@ -40,8 +41,7 @@ from kschedctl.objects.mismatch import (
     name_distance,
     total_distance,
 )
-from kschedctl.objects.node import Node
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.selectors import Requirement
 
 _AFFINITY: Final = field_of(POD_SPEC, "affinity", "podAffinity", REQUIRED_TERMS)

@@ -14,14 +14,14 @@ from kschedctl.control_plane.autoscaling.results import AutoscalerName, NoScaleU
 from kschedctl.diagnosis.causes.comparisons.nodes import allocatable_amount, request_fields
 from kschedctl.diagnosis.causes.facts import PodFacts
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.mismatch import (
+from kschedctl.objects.pods.pod_requests import CPU
+from kschedctl.objects.reporting.mismatch import (
     REPLICAS,
     Distance,
     Mismatch,
     field_of,
 )
-from kschedctl.objects.pod_requests import CPU
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.whatif.own_pools import compare_template
 
 _TEMPLATE: Final = ("spec", "template", "spec")

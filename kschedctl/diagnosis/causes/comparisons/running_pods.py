@@ -23,14 +23,14 @@ from kschedctl.diagnosis.causes.comparisons.volumes import compare_allowed_topol
 from kschedctl.diagnosis.causes.inherited import inherited_fields
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import LimitRange, PriorityClass, ResourceQuota, RuntimeClass
-from kschedctl.objects.json_patch import to_document, value_at
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.mismatch import POD_SPEC, Mismatch, field_of, missing_object
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import to_document, value_at
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.objects.quantity import QuantityError, parse_quantity
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.mismatch import POD_SPEC, Mismatch, field_of, missing_object
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
 from kschedctl.objects.well_known import ZONE
 from kschedctl.simulation.store import Store

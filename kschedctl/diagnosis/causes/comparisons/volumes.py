@@ -33,8 +33,9 @@ from kschedctl.diagnosis.causes.facts import PodFacts
 from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.diagnosis.causes.volumes.claim_trace import trace_claim
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.mismatch import (
+from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.mismatch import (
     POD_SPEC,
     REPLICAS,
     Distance,
@@ -47,8 +48,7 @@ from kschedctl.objects.mismatch import (
     out_of_reach,
     total_distance,
 )
-from kschedctl.objects.node import Node
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.selectors import Requirement
 from kschedctl.objects.storage import (
     CsiDriver,

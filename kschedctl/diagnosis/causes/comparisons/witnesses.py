@@ -31,17 +31,17 @@ from kschedctl.diagnosis.causes.inherited import FieldSources
 from kschedctl.diagnosis.causes.owners import in_workload
 from kschedctl.diagnosis.causes.stages.base import StageCause
 from kschedctl.diagnosis.causes.steps.suspect import WITNESSES, value_text
-from kschedctl.objects.json_patch import to_document, value_at
-from kschedctl.objects.mismatch import Distance, Mismatch
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.taint_roles import is_status_taint
+from kschedctl.objects.patches.json_patch import to_document, value_at
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.objects.quantity import ZERO, parse_quantity
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.mismatch import Distance, Mismatch
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.selectors import required_node_affinity
-from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.well_known import CORDON_TAINT
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 

@@ -26,14 +26,14 @@ from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.resources.lost_devices import lost_devices
 from kschedctl.diagnosis.causes.steps.suspect import value_text
 from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.objects.json_patch import pointer, pointer_tokens, to_document, value_at
-from kschedctl.objects.mismatch import Distance, Mismatch
 from kschedctl.objects.node import Taint
+from kschedctl.objects.nodes.taint_roles import is_status_taint
+from kschedctl.objects.patches.json_patch import pointer, pointer_tokens, to_document, value_at
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.similar_names import is_similar
-from kschedctl.objects.taint_roles import is_status_taint
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.reporting.mismatch import Distance, Mismatch
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.text.similar_names import is_similar
+from kschedctl.objects.text.units import format_quantity
 
 _RULE_NAMES: Final = {
     "namespaceSelector": "pod affinity's namespaceSelector",

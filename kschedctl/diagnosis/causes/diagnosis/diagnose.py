@@ -39,8 +39,8 @@ from kschedctl.diagnosis.causes.symptoms.omissions import InputOmission, input_o
 from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection, rejection_on_closest_node
 from kschedctl.diagnosis.causes.volumes.published_capacity import capacity_advice
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.report_object import NamedObject
-from kschedctl.objects.unhealthy_devices import unhealthy_devices
+from kschedctl.objects.nodes.unhealthy_devices import unhealthy_devices
+from kschedctl.objects.reporting.report_object import NamedObject
 
 _MAX_OBSTACLES: Final = 3
 """How many obstacles are worded with the nodes' values, in case one of them turns out to be the main one."""

@@ -28,10 +28,10 @@ from kschedctl.diagnosis.causes.reasons import PodObstacle, rejected_nodes
 from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.text.phrases import lower_first
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.simulation.nodes import add_nodes
-from kschedctl.simulation.scheduling_cycle import decide
+from kschedctl.simulation.nodes.lifecycle import add_nodes
+from kschedctl.simulation.scheduler.scheduling_cycle import decide
 from kschedctl.simulation.simulator import Simulator
 
 _MAX_DOMAINS: Final = 4

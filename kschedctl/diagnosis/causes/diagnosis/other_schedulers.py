@@ -12,9 +12,9 @@ from kschedctl.control_plane.scheduler.framework.recorded_message import recorde
 from kschedctl.diagnosis.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.objects.pod import Pod
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS
-from kschedctl.simulation.records import Records
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.simulation.stages import BlockCode
-from kschedctl.sources.evidence import bounded
+from kschedctl.sources.recorded.evidence import bounded
 
 
 class SchedulerRefuses(BlockCause, frozen=True, kw_only=True):

@@ -29,14 +29,14 @@ from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.int_or_percent import scaled_value
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.patches.json_patch import add_op
+from kschedctl.objects.pods.tolerations import is_tolerated
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.objects.selectors import lenient_selector
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.node_upgrades import DrainController, drain_controller
 

@@ -24,10 +24,10 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
-from kschedctl.objects.json_patch import add_labels, remove_op
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.patches.json_patch import add_labels, remove_op
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS
 from kschedctl.products.accelerators import names_accelerator
 

@@ -18,9 +18,9 @@ from kschedctl.diagnosis.causes.filter_wording import node_state
 from kschedctl.diagnosis.causes.naming import NamedNodes, kubectl_command, pools_scope
 from kschedctl.diagnosis.causes.reasons import ReasonGroup, only_rejected_by, rejected_nodes
 from kschedctl.objects.apps import Deployment, StatefulSet
-from kschedctl.objects.mismatch import field_of
 from kschedctl.objects.node import Node
-from kschedctl.objects.taint_roles import is_removal_taint
+from kschedctl.objects.nodes.taint_roles import is_removal_taint
+from kschedctl.objects.reporting.mismatch import field_of
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.whatif.own_nodes import is_in_service, marks_out_of_service, own_nodes
 

@@ -23,10 +23,10 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateS
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
-from kschedctl.objects.json_patch import add_labels, add_op, remove_op, replace_op
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.patches.json_patch import add_labels, add_op, remove_op, replace_op
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.selectors import Requirement, lenient_node_terms, matches_any_term, required_node_affinity
 from kschedctl.products.accelerators import names_accelerator

@@ -39,20 +39,20 @@ from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.steps.candidate import LastResort, patch_candidate
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import add_with_parents, pointer, to_document
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.node import Taint
-from kschedctl.objects.node_pools import pool_label
-from kschedctl.objects.phrases import nodes_phrase
-from kschedctl.objects.pod_requests import host_ports, pod_requests
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.nodes.node_pools import pool_label
+from kschedctl.objects.nodes.taint_roles import is_status_taint, is_system_taint
+from kschedctl.objects.patches.json_patch import add_with_parents, pointer, to_document
+from kschedctl.objects.pods.pod_requests import host_ports, pod_requests
+from kschedctl.objects.pods.tolerations import is_tolerated
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.selectors import required_node_affinity
-from kschedctl.objects.similar_names import closest_name
-from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.text.phrases import nodes_phrase
+from kschedctl.objects.text.similar_names import closest_name
 from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, OS, ZONE
 from kschedctl.products.accelerators import names_accelerator
-from kschedctl.simulation.network_plugins import NETWORK_FAULT
+from kschedctl.simulation.nodes.network_plugins import NETWORK_FAULT
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 

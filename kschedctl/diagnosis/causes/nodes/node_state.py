@@ -11,13 +11,13 @@ from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import as_sentence, duration_phrase
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence, duration_phrase
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.agents.lookup import startup_agents
 from kschedctl.simulation.handwritten import TAINT_BY_CONDITION
-from kschedctl.simulation.records import SILENT_GRACE, Record, Records
+from kschedctl.simulation.nodes.agents.lookup import startup_agents
+from kschedctl.simulation.recorded.records import SILENT_GRACE, Record, Records
 
 FAULT_REPAIRS: Final = {
     "node.cloudprovider.kubernetes.io/uninitialized": "Check that the cloud controller manager is running, "

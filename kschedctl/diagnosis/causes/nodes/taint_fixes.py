@@ -28,15 +28,15 @@ from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import RESERVED_NODES, FixKind, Risk
 from kschedctl.objects.constraints import Toleration
-from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op, replace_op
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.taint_roles import is_removal_taint, is_status_taint, is_system_taint
+from kschedctl.objects.patches.json_patch import Operation, add_with_parents, remove_op, replace_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
-from kschedctl.objects.tolerations import is_tolerated, tolerates
+from kschedctl.objects.pods.tolerations import is_tolerated, tolerates
 from kschedctl.objects.well_known import CORDON_TAINT, OUT_OF_SERVICE_TAINT
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.whatif.own_nodes import OwnNodes, is_system_node, own_nodes
 from kschedctl.whatif.own_pools import is_own_node_pool
 

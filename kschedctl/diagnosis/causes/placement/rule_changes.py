@@ -12,7 +12,7 @@ from kschedctl.diagnosis.causes.placement.uneven import UnevenCause
 from kschedctl.diagnosis.causes.pods.replicas_together import spread_candidates, spreading_step
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, StatefulSet
-from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import Pod
 from kschedctl.whatif.pod_distribution import PodDistribution, SpreadSetting, spread_rules
 

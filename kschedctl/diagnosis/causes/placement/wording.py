@@ -9,9 +9,9 @@ from typing import Final
 
 from kschedctl.diagnosis.causes.naming import domain_noun, listed
 from kschedctl.diagnosis.causes.placement.uneven import UnevenCause
-from kschedctl.objects.phrases import lower_first, nodes_phrase, plural
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import lower_first, nodes_phrase, plural
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from kschedctl.objects.wording import Wording
 from kschedctl.whatif.pod_distribution import PodDistribution
 
 _MAX_DOMAINS: Final = 4

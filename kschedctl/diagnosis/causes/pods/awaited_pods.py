@@ -28,13 +28,13 @@ from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.selectors import lenient_selector
+from kschedctl.objects.text.phrases import plural
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 
 _WEAKER_AFFINITY: Final = frozenset({FixKind.AFFINITY_DROP, FixKind.AFFINITY_RELAX})

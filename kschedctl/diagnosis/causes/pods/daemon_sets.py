@@ -22,8 +22,8 @@ from kschedctl.diagnosis.causes.reasons import PodObstacle, ReasonGroup
 from kschedctl.diagnosis.causes.rejection import FilterRejection, origin_of
 from kschedctl.diagnosis.causes.resources.neighbors import PREEMPTION_RISK
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.pod_requests import host_ports
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.pods.pod_requests import host_ports
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 
 _OWN_NODE: Final = "a DaemonSet pod can run only on its own node, so new nodes do not help"
 _SENTENCES_ON_SCREEN: Final = 3

@@ -16,7 +16,7 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import Operation, add_op, remove_op, value_at
+from kschedctl.objects.patches.json_patch import Operation, add_op, remove_op, value_at
 
 _MAX_SETS: Final = 4
 _MAX_PORT_DISTANCE: Final = 10

@@ -21,8 +21,8 @@ from kschedctl.diagnosis.causes.facts import PodFacts
 from kschedctl.diagnosis.causes.hint_parts import HintAction, HintPart
 from kschedctl.diagnosis.causes.naming import listed, title
 from kschedctl.objects.apps import Job
-from kschedctl.objects.phrases import lower_first
-from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
+from kschedctl.objects.text.phrases import lower_first
+from kschedctl.objects.text.units import format_distinct_amounts, format_resource_amount
 from kschedctl.products.gang_kinds import GANG_KINDS
 
 

@@ -36,11 +36,11 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, LastResort
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.phrases import format_names, lower_first, plural
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import host_ports
+from kschedctl.objects.pods.pod_requests import host_ports
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.text.phrases import format_names, lower_first, plural
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.whatif.own_nodes import marks_out_of_service

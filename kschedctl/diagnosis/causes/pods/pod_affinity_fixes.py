@@ -20,10 +20,10 @@ from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodPatch, Refere
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, to_document
+from kschedctl.objects.patches.json_patch import add_labels, add_op, add_with_parents, remove_op, to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import SelectorError, lenient_selector, parse_label_selector
-from kschedctl.objects.similar_names import closest_name, is_similar
+from kschedctl.objects.text.similar_names import closest_name, is_similar
 from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE
 
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"

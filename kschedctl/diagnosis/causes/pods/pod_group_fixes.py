@@ -23,7 +23,7 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, risk_of_reduction
-from kschedctl.objects.json_patch import remove_op, replace_op
+from kschedctl.objects.patches.json_patch import remove_op, replace_op
 from kschedctl.objects.pod_groups import PodGroup, Workload
 
 _NODE_TYPE_LABELS: Final = ("kubernetes.io/os", "kubernetes.io/arch", "node.kubernetes.io/instance-type", "beta.")

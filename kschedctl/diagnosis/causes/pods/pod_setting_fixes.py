@@ -18,9 +18,9 @@ from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectCreation, ObjectPatch, PodPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.well_known import HOSTNAME
 
 _MAX_CLASSES = 4

@@ -27,10 +27,10 @@ from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.suspect import REQUIRED
 from kschedctl.objects.core import Namespace, PriorityClass
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.report_object import Setting
-from kschedctl.simulation.recorded_preemptions import MAX_USER_PRIORITY, RecordedPreemptions
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.simulation.recorded.preemptions import MAX_USER_PRIORITY, RecordedPreemptions
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 
 _PRIORITY_CLASS_PATH: Final = "/spec/priorityClassName"

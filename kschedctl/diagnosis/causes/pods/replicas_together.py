@@ -23,8 +23,8 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.diagnosis.causes.steps.suspect import value_text
 from kschedctl.objects.apps import Deployment, StatefulSet
-from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, to_document
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.patches.json_patch import Operation, add_op, add_with_parents, to_document
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.whatif.changes.object_changes import JsonPatch
 
 _CONSTRAINTS_PATH: Final = ("spec", "template", "spec", "topologySpreadConstraints")

@@ -28,8 +28,8 @@ from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.constraints import TopologySpreadConstraint
-from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import LabelSelector
+from kschedctl.objects.patches.json_patch import Operation, add_op, add_with_parents, remove_op
 from kschedctl.objects.selectors import lenient_selector
 
 _CONSTRAINTS_FIELD: Final = "topologySpreadConstraints"

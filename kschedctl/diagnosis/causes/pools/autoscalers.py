@@ -18,7 +18,7 @@ from kschedctl.diagnosis.causes.headline import Offer
 from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.diagnosis.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 
 _OBSTACLES: Final = {
     "size": "is too small",

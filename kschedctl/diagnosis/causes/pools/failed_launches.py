@@ -20,16 +20,16 @@ from kschedctl.diagnosis.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.cluster_autoscaler import STATUS_CONFIG_MAP
-from kschedctl.objects.json_patch import add_with_parents, to_document
 from kschedctl.objects.karpenter import NodeClaim, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.phrases import duration_phrase
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.patches.json_patch import add_with_parents, to_document
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import duration_phrase
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.autoscaler_events import REFUSED_BEFORE_LAUNCH
 from kschedctl.products.launch_errors import launch_error_of
-from kschedctl.simulation.launch_failures import group_failure, node_pool_failures
-from kschedctl.simulation.records import Record, created_after, loaded_records
+from kschedctl.simulation.recorded.launch_failures import group_failure, node_pool_failures
+from kschedctl.simulation.recorded.records import Record, created_after, loaded_records
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.own_pools import is_own_node_pool

@@ -28,13 +28,13 @@ from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectCreation
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.text.phrases import plural
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.node_types import is_size_label
-from kschedctl.simulation.node_edits import with_allocatable
+from kschedctl.simulation.nodes.node_edits import with_allocatable
 from kschedctl.whatif.changes.changes import AddNode
 
 _SIZE_FACTORS: Final = (1, 2, 4, 8, 16)

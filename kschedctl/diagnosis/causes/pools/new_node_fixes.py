@@ -30,20 +30,20 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node, is_unreachable
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
-from kschedctl.objects.units import format_quantity, format_resource_amount
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import format_quantity, format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, ZONE
 from kschedctl.products.accelerators import names_accelerator
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.nodes import add_nodes
+from kschedctl.simulation.nodes.lifecycle import add_nodes
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.whatif.own_nodes import is_system_node, own_nodes

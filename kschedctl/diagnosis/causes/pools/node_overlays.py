@@ -7,8 +7,8 @@ import shlex
 from collections.abc import Iterable
 
 from kschedctl.control_plane.autoscaling.results import NoScaleUpReason
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import INSTANCE_TYPE
 

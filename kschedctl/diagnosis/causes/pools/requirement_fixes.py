@@ -13,8 +13,8 @@ from typing import Final
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import Operation, add_op, remove_op
 from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.patches.json_patch import Operation, add_op, remove_op
 
 _MAX_LABELS: Final = 3
 _REQUIREMENTS: Final = ("spec", "template", "spec", "requirements")

@@ -32,15 +32,15 @@ from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import add_op, remove_op, split_pointer
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.node_group_members import pool_of_group
-from kschedctl.objects.phrases import format_names, lower_first
+from kschedctl.objects.nodes.node_group_members import pool_of_group
+from kschedctl.objects.patches.json_patch import add_op, remove_op, split_pointer
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import CPU
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.units import amount_phrase, format_quantity, format_resource_amount
+from kschedctl.objects.pods.pod_requests import CPU
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import format_names, lower_first
+from kschedctl.objects.text.units import amount_phrase, format_quantity, format_resource_amount
 from kschedctl.objects.well_known import ARCH, INSTANCE_TYPE, OS, TOPOLOGY_LABELS
 from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
 from kschedctl.simulation.store import Store

@@ -5,11 +5,11 @@ from __future__ import annotations
 from kschedctl.control_plane.scheduler.volumes.claims import claim_class_name
 from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.records import Records
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.simulation.store import Store
 
 

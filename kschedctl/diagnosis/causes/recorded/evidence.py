@@ -21,13 +21,13 @@ from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.diagnosis.causes.steps.suspect import field_label, value_text
 from kschedctl.diagnosis.causes.suspects.field_differences import field_differences
 from kschedctl.objects.apps import Deployment, ReplicaSet
-from kschedctl.objects.json_patch import to_document
-from kschedctl.objects.phrases import format_names, join_with_or
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import host_ports
+from kschedctl.objects.pods.pod_requests import host_ports
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.records import pvc_names
+from kschedctl.objects.text.phrases import format_names, join_with_or
+from kschedctl.simulation.recorded.records import pvc_names
 from kschedctl.simulation.store import Store
 
 _ALL_ADDRESSES: Final = "0.0.0.0"

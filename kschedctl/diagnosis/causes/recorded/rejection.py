@@ -33,15 +33,15 @@ from kschedctl.diagnosis.causes.recorded.evidence import (
 from kschedctl.diagnosis.causes.recorded.reason_kinds import REASON_KINDS, UNFAMILIAR_REASON, ReasonKind
 from kschedctl.diagnosis.causes.recorded.spread import with_taint_policy
 from kschedctl.diagnosis.causes.stages.quota_demand import max_unavailable_pods
-from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import host_ports, pod_requests
+from kschedctl.objects.pods.pod_requests import host_ports, pod_requests
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.objects.units import format_quantity
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.records import SCALE_UP_REASONS, SILENT_GRACE, Records, pvc_names
-from kschedctl.sources.evidence import bounded
+from kschedctl.objects.text.phrases import format_names, plural
+from kschedctl.objects.text.units import format_quantity
+from kschedctl.simulation.recorded.records import SCALE_UP_REASONS, SILENT_GRACE, Records, pvc_names
+from kschedctl.sources.recorded.evidence import bounded
 from kschedctl.whatif.changes.losses import with_price_of_restart
 from kschedctl.whatif.changes.object_changes import StrategicPatch
 

@@ -11,10 +11,10 @@ import json
 from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.constraints import TopologySpreadConstraint
-from kschedctl.objects.json_patch import add_op, to_document
-from kschedctl.objects.patch_preconditions import with_preconditions
+from kschedctl.objects.patches.json_patch import add_op, to_document
+from kschedctl.objects.patches.patch_preconditions import with_preconditions
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.losses import with_price_of_restart
 

@@ -20,9 +20,9 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.suspect import SuspectField
-from kschedctl.objects.json_patch import add_with_parents, to_document
-from kschedctl.objects.pod_requests import to_resource_units
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.patches.json_patch import add_with_parents, to_document
+from kschedctl.objects.pods.pod_requests import to_resource_units
+from kschedctl.objects.text.units import format_resource_amount
 
 _ROUND_REQUESTS: Final = {
     "cpu": (2000, 1000, 500, 250, 100),

@@ -16,7 +16,7 @@ from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.volumes.claim_sources import ClaimSource, resource_claim_source
 from kschedctl.objects.dra import ResourceClaim
-from kschedctl.objects.json_patch import add_op, remove_op
+from kschedctl.objects.patches.json_patch import add_op, remove_op
 
 _MAX_CONSECUTIVE_COUNTS: Final = 6
 

@@ -31,11 +31,11 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import PodEviction, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
-from kschedctl.simulation.api_state import TERMINATION_GRACE
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.recorded.records import loaded_records
+from kschedctl.simulation.state.api_state import TERMINATION_GRACE
 from kschedctl.whatif.changes.changes import Scale
 
 _NO_POD: Final = -1

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.products.accelerators import names_accelerator
 
 

@@ -18,8 +18,8 @@ from kschedctl.diagnosis.causes.base import Remark, last_remark_with_hint
 from kschedctl.diagnosis.causes.facts import PodFacts
 from kschedctl.diagnosis.causes.reasons import rejected_nodes
 from kschedctl.diagnosis.causes.rejection import FilterRejection
-from kschedctl.objects.pod_requests import MEMORY
-from kschedctl.objects.units import amount_phrase, format_distinct_amounts
+from kschedctl.objects.pods.pod_requests import MEMORY
+from kschedctl.objects.text.units import amount_phrase, format_distinct_amounts
 from kschedctl.objects.usage import SAMPLED_RESOURCES, sampled_at
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.usage import WHOLE_POD, lasting_containers, sample_of, sampled_pods

@@ -16,12 +16,12 @@ from kschedctl.diagnosis.causes.base import Remark
 from kschedctl.diagnosis.causes.facts import FailedAttempt
 from kschedctl.diagnosis.causes.naming import kubectl_command, title
 from kschedctl.diagnosis.causes.unstarted_pods import holders_remark, unstarted_pods
-from kschedctl.objects.phrases import plural
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.units import amount_phrase
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import amount_phrase
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.whatif.own_nodes import node_demands
 
 PREEMPTION_RISK: Final = "A higher PriorityClass would preempt pods there, which may fit nowhere else"

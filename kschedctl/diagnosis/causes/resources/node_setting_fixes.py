@@ -14,9 +14,9 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateS
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.unhealthy_devices import unhealthy_devices
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.unhealthy_devices import unhealthy_devices
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.products.accelerators import may_have_device
 

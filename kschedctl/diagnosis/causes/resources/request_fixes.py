@@ -28,11 +28,11 @@ from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk, risk_of_reduction
 from kschedctl.objects.containers import Container, ResourceRequirements
-from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch
+from kschedctl.objects.patches.json_patch import Operation, add_with_parents, apply_patch
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
+from kschedctl.objects.pods.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, parse_quantity
-from kschedctl.objects.units import amount_phrase
+from kschedctl.objects.text.units import amount_phrase
 
 _BINARY_UNITS = ((2**30, "Gi"), (2**20, "Mi"), (2**10, "Ki"))
 _HUGEPAGES_PREFIXES = ("hugepages-",)

@@ -10,9 +10,14 @@ from collections.abc import Iterator, Sequence
 
 from kschedctl.objects.containers import Container
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import container_requests, container_totals, parse_quantities, to_resource_units
+from kschedctl.objects.pods.pod_requests import (
+    container_requests,
+    container_totals,
+    parse_quantities,
+    to_resource_units,
+)
 from kschedctl.objects.quantity import ZERO, Quantity
-from kschedctl.objects.units import format_request
+from kschedctl.objects.text.units import format_request
 
 _LabeledAmounts = list[tuple[str, Quantity]]
 

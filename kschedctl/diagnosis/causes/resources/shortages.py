@@ -37,16 +37,16 @@ from kschedctl.diagnosis.causes.resources.request_parts import (
     request_parts_text,
     request_setters,
 )
-from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION
-from kschedctl.objects.phrases import format_names, lower_first, plural
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.patches.json_patch import pointer, split_pointer
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
+from kschedctl.objects.pods.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION
+from kschedctl.objects.pods.pod_requests import parse_quantities, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.units import amount_phrase
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.text.phrases import format_names, lower_first, plural
+from kschedctl.objects.text.units import amount_phrase
 
 # A workload is named as the largest consumer only if it requests more than this share of the allocatable amount.
 _MIN_SHARE_OF_ONE_NODE: Final = 0.25

@@ -28,14 +28,14 @@ from kschedctl.diagnosis.causes.suspects.differences import undone_differences
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import add_op, to_document
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import add_op, to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import IN_EVERY_NAMESPACE, ObjectNames
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.known_fields import known_document
 
 REPLICAS: Final = "/spec/replicas"

@@ -17,7 +17,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.since.difference import StateDifference
 from kschedctl.diagnosis.causes.since.restorations import is_reported
 from kschedctl.diagnosis.causes.suspects.bisection import Passes, smallest_set
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 
 _MAX_SETS: Final = 3
 _COUNTS: Final = ("/spec/replicas", "/spec/parallelism")

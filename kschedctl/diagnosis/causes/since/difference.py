@@ -9,8 +9,8 @@ from __future__ import annotations
 from msgspec import Struct
 
 from kschedctl.diagnosis.causes.steps.suspect import Suspect, SuspectField
-from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import Operation
 
 
 class Edit(Struct, frozen=True, eq=False):

@@ -17,16 +17,16 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.control_plane.workloads.workload import pod_template, with_template
 from kschedctl.diagnosis.causes.since.matching import Matching, node_of, on_node, shared_labels
+from kschedctl.objects.digests.security_fields import security_fields
 from kschedctl.objects.dra import ResourceSlice
-from kschedctl.objects.json_patch import pointer, to_document, value_at
 from kschedctl.objects.manifest_spec import ManifestPodSpec, pod_spec_of, with_pod_spec, without_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import pointer, to_document, value_at
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.security_fields import security_fields
 from kschedctl.objects.storage import CsiNode, CsiStorageCapacity, PersistentVolume, PersistentVolumeClaim
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.stored_fields import as_stored_by
+from kschedctl.sources.snapshots.stored_fields import as_stored_by
+from kschedctl.sources.stored_forms.reduction import reduce_object
 from kschedctl.whatif.changes.known_fields import known_document
 
 CONDITION_TAINTS: Final = "node.kubernetes.io/"

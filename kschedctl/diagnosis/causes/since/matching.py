@@ -22,7 +22,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiNode, CsiStorageCapacity, PersistentVolume
 from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, INSTANCE_TYPE, ZONE

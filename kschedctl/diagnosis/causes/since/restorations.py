@@ -19,11 +19,11 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.since.difference import StateDifference
 from kschedctl.diagnosis.causes.since.matching import shared_labels
 from kschedctl.diagnosis.causes.steps.suspect import Suspect, SuspectField, naming_owner, together
-from kschedctl.objects.json_patch import split_pointer
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.patches.json_patch import split_pointer
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, LabelNodes, TaintNodes
 from kschedctl.whatif.changes.known_fields import known_document
 from kschedctl.whatif.changes.object_changes import AddObject

@@ -35,11 +35,11 @@ from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, State
 from kschedctl.objects.core import PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import Operation
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.custom_workloads import PodTemplates
+from kschedctl.sources.operators.custom_workloads import PodTemplates
 from kschedctl.whatif.changes.known_fields import known_document
 from kschedctl.whatif.changes.object_changes import JsonPatch, with_patches
 from kschedctl.whatif.changes.patch_formats import with_json_patch

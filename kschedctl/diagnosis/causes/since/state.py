@@ -18,11 +18,11 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.simulation.store import Store
-from kschedctl.sources.completeness import PARTIAL_INPUT
-from kschedctl.sources.input_time import input_time
-from kschedctl.sources.snapshot import Header
-from kschedctl.sources.stored_fields import stored_less
-from kschedctl.sources.stored_kinds import ReleaseNumber, writer_release
+from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
+from kschedctl.sources.snapshots.input_time import input_time
+from kschedctl.sources.snapshots.snapshot import Header
+from kschedctl.sources.snapshots.stored_fields import stored_less
+from kschedctl.sources.snapshots.stored_kinds import ReleaseNumber, writer_release
 
 
 class RecordedState(Struct, frozen=True, dict=True):

@@ -22,11 +22,11 @@ from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.suspect import value_text
 from kschedctl.objects.core import LimitRange
-from kschedctl.objects.json_patch import add_op, pointer, split_pointer, to_document, value_at
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.patches.json_patch import add_op, pointer, split_pointer, to_document, value_at
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.whatif.changes.object_changes import AddObject
 from kschedctl.whatif.template_proposals import template_proposals
 

@@ -13,16 +13,16 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.base import BlockCause, BlockedWorkload, Remark, named
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.patches.json_patch import pointer
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.simulation.stages import BlockReason
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.records import Records
+    from kschedctl.simulation.recorded.records import Records
     from kschedctl.simulation.session import Session
     from kschedctl.whatif.simulate import SimulationResult
 

@@ -14,17 +14,17 @@ from msgspec.structs import replace
 from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.diagnosis.causes.base import BlockedWorkload
 from kschedctl.diagnosis.causes.stages.base import StageCause
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.selectors import matches_any_term
 from kschedctl.objects.well_known import OUT_OF_SERVICE_TAINT, ZONE
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.slow_starts import unready_pod_wording
+from kschedctl.simulation.recorded.slow_starts import unready_pod_wording
+from kschedctl.simulation.recorded.start_wording import start_wording
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.start_wording import start_wording
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import volume_affinities
 from kschedctl.whatif.shortfall_wording import terminating_wording

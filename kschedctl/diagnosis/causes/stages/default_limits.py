@@ -17,9 +17,9 @@ from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.diagnosis.causes.stages.quota_demand import QuotaDemand, limits_exceeded_at_peak
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import ZERO, parse_quantity
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.session import Session
 
 

@@ -17,15 +17,15 @@ from kschedctl.diagnosis.causes.stages.base import StageCause
 from kschedctl.diagnosis.causes.stages.pdb_wording import overlap_wording, pdb_facts, pdb_wording, selected_pods
 from kschedctl.diagnosis.causes.stages.registry import cause_of_reason
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.mismatch import REPLICAS, field_of
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.mismatch import REPLICAS, field_of
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
-from kschedctl.simulation.disruption_budgets import PdbState, is_healthy
+from kschedctl.simulation.eviction.disruption_budgets import PdbState, is_healthy
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation, return_setting
 
 

@@ -15,11 +15,11 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.base import BlockCause
 from kschedctl.diagnosis.causes.stages.base import StageCause
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod_groups import PodGroup
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names, plural
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 
 
 class GroupBlocks(StageCause, frozen=True, kw_only=True):

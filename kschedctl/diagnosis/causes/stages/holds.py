@@ -10,9 +10,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.stages.base import StageCause
-from kschedctl.objects.json_patch import remove_op
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.patches.json_patch import remove_op
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.whatif.template_proposals import template_proposals
 
 _HOW_TO_SIMULATE: Final = "If it is based on kube-scheduler, pass its configuration with --scheduler-config"

@@ -23,16 +23,16 @@ from kschedctl.diagnosis.causes.steps.suspect import SuspectField
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.int_or_percent import scaled_value
-from kschedctl.objects.json_patch import Operation, add_op, remove_op, to_document
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import LabelSelector, LabelSelectorRequirement, TopLevel
-from kschedctl.objects.phrases import join_with_or, lower_first
+from kschedctl.objects.patches.json_patch import Operation, add_op, remove_op, to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector, parse_label_selector
+from kschedctl.objects.text.phrases import join_with_or, lower_first
 from kschedctl.objects.workload_autoscalers import ScaledObject
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
-from kschedctl.simulation.disruption_budgets import PdbState, split_by_scale
+from kschedctl.simulation.eviction.disruption_budgets import PdbState, split_by_scale
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 

@@ -14,16 +14,16 @@ from kschedctl.control_plane.workloads import workload_key
 from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.objects.int_or_percent import scaled_value
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.meta import OwnerReference
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.wording import Wording, describe_command
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.wording import Wording, describe_command
+from kschedctl.objects.text.phrases import as_sentence, format_names, plural
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
-from kschedctl.simulation.disruption_budgets import SYNC_FAILED, PdbState, is_healthy, split_by_scale
+from kschedctl.simulation.eviction.disruption_budgets import SYNC_FAILED, PdbState, is_healthy, split_by_scale
 from kschedctl.simulation.store import Store
-from kschedctl.sources.evidence import bounded
+from kschedctl.sources.recorded.evidence import bounded
 from kschedctl.whatif.disruption.drain import BlockingPdb
 
 _MAX_PODS_IN_COMMAND: Final = 5

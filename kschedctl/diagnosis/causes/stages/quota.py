@@ -35,20 +35,20 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.unstarted_pods import holders_remark, unstarted_pods
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import LimitRange
-from kschedctl.objects.phrases import as_sentence, format_names, lower_first, plural
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.pods.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.units import format_distinct_amounts, format_quantity
-from kschedctl.objects.wording import Wording, describe_command
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.reporting.wording import Wording, describe_command
+from kschedctl.objects.text.phrases import as_sentence, format_names, lower_first, plural
+from kschedctl.objects.text.units import format_distinct_amounts, format_quantity
 from kschedctl.products.sidecar_injectors import injector_of
-from kschedctl.simulation.pod_creation import is_only_stored
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, quota_blocked_pods
 from kschedctl.simulation.quota import multiply
-from kschedctl.simulation.records import Records, loaded_records
+from kschedctl.simulation.recorded.records import Records, loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import PodOrigin, quota_blocked_pods
+from kschedctl.simulation.workloads.pod_creation import is_only_stored
 from kschedctl.whatif.changes.losses import with_price_of_restart
 
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ from kschedctl.control_plane.workloads.revisions import outdated_pods
 from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.diagnosis.causes.owners import deployment_source
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.phrases import lower_first
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import lower_first
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.store import Store
 

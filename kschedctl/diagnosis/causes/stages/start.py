@@ -11,9 +11,9 @@ from kschedctl.diagnosis.causes.stages.base import StageCause
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import add_op, remove_op
+from kschedctl.objects.patches.json_patch import add_op, remove_op
+from kschedctl.objects.reporting.wording import Wording, describe_command, quotation
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.products.kubelet_rejections import KUBELET_REJECTIONS
 
 

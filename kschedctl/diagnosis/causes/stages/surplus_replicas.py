@@ -23,14 +23,14 @@ from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.simulation.records import loaded_records
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.simulation.pods.tracked_pod import quota_blocked_pods
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import quota_blocked_pods
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.simulate import SimulationResult
 

@@ -20,10 +20,10 @@ from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.diagnosis.causes.steps.description import StepDescription
 from kschedctl.diagnosis.causes.steps.edits import Edit, ObjectPatch, PodPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
-from kschedctl.objects.json_patch import Operation
-from kschedctl.objects.phrases import lower_first
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.patches.json_patch import Operation
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import lower_first
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import Change

@@ -9,7 +9,7 @@ from msgspec import Struct
 from kschedctl.diagnosis.causes.steps.candidate import CandidateSteps
 from kschedctl.diagnosis.causes.steps.description import highest_risk
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.text.phrases import lower_first
 
 
 class PodDisplacement(Struct, frozen=True):

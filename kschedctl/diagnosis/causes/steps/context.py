@@ -32,10 +32,10 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateS
 from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.near_misses import Vocabulary, near_misses
-from kschedctl.objects.json_patch import apply_patch, to_document
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import apply_patch, to_document
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.own_nodes import OwnNodes, own_nodes

@@ -9,8 +9,8 @@ from msgspec import Struct
 
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Harm, Risk, Trait
-from kschedctl.objects.loss import ChangeLoss, LossKind
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.reporting.loss import ChangeLoss, LossKind
+from kschedctl.objects.text.phrases import as_sentence
 
 if TYPE_CHECKING:
     from kschedctl.diagnosis.causes.steps.suspect import SuspectField

@@ -9,8 +9,8 @@ from __future__ import annotations
 from msgspec import Struct
 
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import Operation
 
 
 class Reference(Struct, frozen=True):

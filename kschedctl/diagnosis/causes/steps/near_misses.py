@@ -23,17 +23,17 @@ from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.diagnosis.causes.steps.suspect import Suspect, SuspectField, Tokens, field_label, value_text
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.core import LimitRangeItem, Namespace, Overhead, PriorityClass
-from kschedctl.objects.json_patch import add_op, pointer, pointer_tokens, remove_op, replace_op
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kueue import ClusterQueue
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.patches.json_patch import add_op, pointer, pointer_tokens, remove_op, replace_op
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.references import IN_EVERY_NAMESPACE, ObjectNames, reference_fields
-from kschedctl.objects.similar_names import closest_name, is_other_form, is_similar
 from kschedctl.objects.storage import PersistentVolume
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.similar_names import closest_name, is_other_form, is_similar
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, REGION, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.simulation.session import Session

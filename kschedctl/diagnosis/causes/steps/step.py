@@ -19,7 +19,7 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind
 
 if TYPE_CHECKING:
     from kschedctl.diagnosis.causes.steps.candidate_fix import CandidateFix
-    from kschedctl.objects.proposal import Proposal
+    from kschedctl.objects.reporting.proposal import Proposal
     from kschedctl.whatif.changes.changes import Change
 
 

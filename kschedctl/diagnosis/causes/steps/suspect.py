@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import Operation
+from kschedctl.objects.patches.json_patch import Operation
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import Change

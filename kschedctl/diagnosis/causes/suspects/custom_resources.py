@@ -7,14 +7,14 @@ from copy import deepcopy
 from typing import Any, Final
 
 from kschedctl.control_plane.workloads.workload import WORKLOAD_TYPES, key_of, pod_template, user_facing_key
-from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.operator_updates import replaced_pods
 from kschedctl.simulation.store import Store
-from kschedctl.sources.embedded_template import written_pod_field
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.simulation.workloads.operator_updates import replaced_pods
+from kschedctl.sources.operators.embedded_template import written_pod_field
 from kschedctl.sources.operators.indirect_owners import indirect_owners
+from kschedctl.sources.parsing.line_map import FieldPath
 
 _PLACEMENT: Final = ("nodeSelector", "affinity", "priorityClassName", "runtimeClassName", "topologySpreadConstraints")
 _POD_FIELDS: Final = (*_PLACEMENT, "tolerations", "resources", "name", "replicas", "instances", "count", "minReplicas")

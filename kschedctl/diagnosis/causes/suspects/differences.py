@@ -28,7 +28,7 @@ from kschedctl.diagnosis.causes.suspects.field_differences import (
     parse_amount,
 )
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import (
+from kschedctl.objects.patches.json_patch import (
     Operation,
     add_with_parents,
     apply_operation,
@@ -39,7 +39,7 @@ from kschedctl.objects.json_patch import (
     split_pointer,
     value_at,
 )
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.text.phrases import format_names
 
 _ENUM_VALUE: Final = re.compile(r"(?:[A-Z][a-z]+)+")
 _ACCOUNT: Final = "serviceAccountName"

@@ -15,9 +15,9 @@ from kschedctl.control_plane.workloads.revisions import outdated_pods
 from kschedctl.control_plane.workloads.stateful_set import REVISION_LABEL
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import add_op, apply_patch, to_document, value_at
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.patches.json_patch import add_op, apply_patch, to_document, value_at
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import StorageClass
 from kschedctl.simulation.store import Store

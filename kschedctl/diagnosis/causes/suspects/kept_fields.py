@@ -10,8 +10,8 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.suspect import Suspect, SuspectField, field_label, value_text
-from kschedctl.objects.json_patch import pointer, pointer_tokens, remove_op
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.patches.json_patch import pointer, pointer_tokens, remove_op
+from kschedctl.objects.reporting.report_object import Setting
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.workloads.merge.documents import KeptField

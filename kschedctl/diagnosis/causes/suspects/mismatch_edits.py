@@ -43,7 +43,8 @@ from kschedctl.diagnosis.causes.steps.suspect import (
 from kschedctl.diagnosis.causes.suspects.spellings import Spellings
 from kschedctl.diagnosis.causes.suspects.witnessed_changes import nodes_text
 from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.objects.json_patch import (
+from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.patches.json_patch import (
     Operation,
     add_op,
     add_with_parents,
@@ -53,14 +54,13 @@ from kschedctl.objects.json_patch import (
     replace_op,
     value_at,
 )
-from kschedctl.objects.mismatch import Distance, Mismatch
-from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.similar_names import closest_name, is_similar
+from kschedctl.objects.reporting.mismatch import Distance, Mismatch
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.similar_names import closest_name, is_similar
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch

@@ -9,7 +9,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.diagnosis.causes.steps.near_misses import Vocabulary
 from kschedctl.diagnosis.causes.steps.suspect import Suspect, SuspectField, Tokens
-from kschedctl.objects.json_patch import Operation, add_op, pointer, remove_op, replace_op, value_at
+from kschedctl.objects.patches.json_patch import Operation, add_op, pointer, remove_op, replace_op, value_at
 
 _FORMER_ROLE: Final = "node-role.kubernetes.io/master"
 _ROLE: Final = "node-role.kubernetes.io/control-plane"

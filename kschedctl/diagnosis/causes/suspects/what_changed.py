@@ -46,21 +46,21 @@ from kschedctl.diagnosis.causes.suspects.spellings import Spellings
 from kschedctl.diagnosis.causes.suspects.witnessed_changes import NodeChanges, object_suspects
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import RuntimeClass
+from kschedctl.objects.digests.security_fields import security_template
 from kschedctl.objects.dra import ResourceSlice
-from kschedctl.objects.json_patch import add_op, pointer, remove_op, split_pointer, to_document, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.mismatch import REPLICAS, Distance, Mismatch
+from kschedctl.objects.patches.json_patch import add_op, pointer, remove_op, split_pointer, to_document, value_at
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.security_fields import security_template
-from kschedctl.objects.similar_names import closest_name, is_similar
+from kschedctl.objects.reporting.mismatch import REPLICAS, Distance, Mismatch
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.text.similar_names import closest_name, is_similar
 from kschedctl.objects.well_known import VERSION_LABELS
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch
 

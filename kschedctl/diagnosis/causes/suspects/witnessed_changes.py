@@ -25,14 +25,21 @@ from kschedctl.diagnosis.causes.managed_labels import may_take_node_out_of_use
 from kschedctl.diagnosis.causes.nodes.node_affinity_fixes import selects_pool, selects_value
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.suspect import WITNESSES, Suspect, SuspectField, Tokens, value_text
-from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, pointer, pointer_tokens, remove_op
-from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names, nodes_phrase, plural
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.taint_roles import is_status_taint
+from kschedctl.objects.patches.json_patch import (
+    add_op,
+    add_with_parents,
+    apply_patch,
+    pointer,
+    pointer_tokens,
+    remove_op,
+)
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.reporting.mismatch import Mismatch
 from kschedctl.objects.selectors import required_node_affinity
-from kschedctl.objects.taint_roles import is_status_taint
+from kschedctl.objects.text.phrases import format_names, nodes_phrase, plural
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE
 from kschedctl.whatif.changes.changes import LabelNodes, TaintNodes
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch

@@ -30,11 +30,11 @@ from kschedctl.diagnosis.causes.naming import (
     titles,
 )
 from kschedctl.diagnosis.causes.pods.other_pods import repelled_workloads, selects
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.pod_requests import host_ports
-from kschedctl.objects.similar_names import closest_name, is_other_form
-from kschedctl.objects.taint_roles import is_status_taint
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.nodes.taint_roles import is_status_taint
+from kschedctl.objects.pods.pod_requests import host_ports
+from kschedctl.objects.pods.tolerations import is_tolerated
+from kschedctl.objects.text.similar_names import closest_name, is_other_form
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 
 _MAX_SCOPE_LENGTH: Final = 32

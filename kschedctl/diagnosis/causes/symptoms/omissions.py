@@ -15,10 +15,10 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, C
 from kschedctl.diagnosis.causes.base import BlockCause, FixOrder
 from kschedctl.diagnosis.causes.facts import FailedAttempt
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names, nodes_phrase
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import format_names, nodes_phrase
 from kschedctl.objects.well_known import HOSTNAME
 
 _FieldPath = tuple[str, str, str]

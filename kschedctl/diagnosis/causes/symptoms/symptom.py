@@ -21,8 +21,8 @@ from kschedctl.diagnosis.causes.reasons import Narrowing, ReasonGroup
 from kschedctl.diagnosis.causes.rejection import FilterRejection, origin_of
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.unstarted_pods import UNSTARTED_NEIGHBORS
-from kschedctl.objects.report_object import NamedObject
-from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
+from kschedctl.objects.nodes.taint_roles import is_status_taint, is_system_taint
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 
 _CAUSES_FIXED_IN_TEMPLATE: Final = (

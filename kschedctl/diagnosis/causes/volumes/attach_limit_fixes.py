@@ -15,7 +15,7 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateS
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.storage import CsiNode
 
 _MAX_NODES: Final = 3

@@ -13,10 +13,10 @@ from kschedctl.diagnosis.causes.base import Remark
 from kschedctl.diagnosis.causes.facts import MISPLACED_VOLUME, FailedAttempt, Origin
 from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.diagnosis.causes.reasons import ReasonGroup, only_rejected_by
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.simulation.losses import claim_holders
+from kschedctl.simulation.state.losses import claim_holders
 
 _MAX_SECONDS_BEFORE_POD: Final = 60
 """One release creates a PVC and its pod at nearly the same time, so either the volume or the pod can be first."""

@@ -15,7 +15,7 @@ from kschedctl.diagnosis.causes.steps.edits import ControllerEffect, Edit, Objec
 from kschedctl.diagnosis.causes.volumes.pvc_helpers import volume_index
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
-from kschedctl.objects.json_patch import Operation, pointer
+from kschedctl.objects.patches.json_patch import Operation, pointer
 from kschedctl.objects.pod import PodResourceClaim
 from kschedctl.objects.storage import PersistentVolumeClaim
 

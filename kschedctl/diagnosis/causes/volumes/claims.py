@@ -33,12 +33,12 @@ from kschedctl.diagnosis.causes.volumes.static_binding import (
     unbound_claim_origin,
 )
 from kschedctl.diagnosis.causes.volumes.unusable_claims import missing_claim_origin
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.patches.json_patch import pointer
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 

@@ -20,13 +20,13 @@ from kschedctl.diagnosis.causes.facts import PodFacts
 from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.patches.json_patch import add_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolumeClaim, StorageClass
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.units import format_resource_amount
 
 _MISSING_CLASS: Final = re.compile(r'storageclass\.storage\.k8s\.io "[^"]*" not found')
 

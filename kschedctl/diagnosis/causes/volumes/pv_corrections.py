@@ -17,11 +17,11 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import Operation, remove_op, replace_op
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.taint_roles import is_control_plane
+from kschedctl.objects.patches.json_patch import Operation, remove_op, replace_op
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.objects.taint_roles import is_control_plane
 from kschedctl.objects.well_known import HOSTNAME
 
 _MAX_VOLUMES: Final = 5

@@ -19,8 +19,8 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ControllerEffect, ObjectCreation, PodPatch, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.storage import (
     PersistentVolumeClaim,
     PersistentVolumeClaimSpec,
@@ -28,8 +28,8 @@ from kschedctl.objects.storage import (
     StorageClass,
     VolumeResourceRequirements,
 )
-from kschedctl.simulation.pvc_binding import sync_unbound_claim
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.volumes.pvc_binding import sync_unbound_claim
 from kschedctl.whatif.changes.changes import Delete
 
 _MAX_CLASSES: Final = 3

@@ -17,9 +17,9 @@ from kschedctl.diagnosis.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.diagnosis.causes.facts import PodFacts
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from kschedctl.simulation.provisioner_refusals import refused_claim_field
+from kschedctl.simulation.volumes.provisioner_refusals import refused_claim_field
 
 
 class ProvisionerRefuses(BlockCause, frozen=True, kw_only=True):

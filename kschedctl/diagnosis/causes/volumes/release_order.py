@@ -9,10 +9,10 @@ from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.control_plane.workloads.release import ReleaseStep, hook_events, weight_of
 from kschedctl.diagnosis.causes.base import BlockCause, FixOrder, named
 from kschedctl.diagnosis.causes.facts import PodFacts
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import join_sentences
-from kschedctl.objects.proposal import Proposal, ProposedPatch
+from kschedctl.objects.patches.json_patch import add_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.products.deploy_tools import Phase
 
 

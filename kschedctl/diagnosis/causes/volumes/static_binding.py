@@ -28,9 +28,9 @@ from kschedctl.diagnosis.causes.base import Remark, named
 from kschedctl.diagnosis.causes.facts import Origin
 from kschedctl.diagnosis.causes.naming import alternatives, kubectl_command, listed
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.text.phrases import format_names, lower_first, plural
 
 _MAX_CHECKED_VOLUMES: Final = 200
 _MAX_CLAUSES: Final = 3

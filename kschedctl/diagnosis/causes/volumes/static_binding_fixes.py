@@ -24,11 +24,17 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk, risk_of_reduct
 from kschedctl.diagnosis.causes.steps.suspect import value_text
 from kschedctl.diagnosis.causes.volumes.claim_sources import ClaimSource
 from kschedctl.diagnosis.causes.volumes.pv_corrections import is_oversized_for, pv_corrections
-from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, replace_op, to_document
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
+from kschedctl.objects.patches.json_patch import (
+    add_labels,
+    add_op,
+    add_with_parents,
+    remove_op,
+    replace_op,
+    to_document,
+)
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import lenient_selector
-from kschedctl.objects.similar_names import closest_name, is_similar
 from kschedctl.objects.storage import (
     CsiStorageCapacity,
     LocalVolumeSource,
@@ -39,6 +45,7 @@ from kschedctl.objects.storage import (
     StorageClass,
     VolumeNodeAffinity,
 )
+from kschedctl.objects.text.similar_names import closest_name, is_similar
 from kschedctl.objects.well_known import HOSTNAME
 
 _MAX_SIZES: Final = 2

@@ -27,10 +27,10 @@ from kschedctl.diagnosis.causes.volumes.static_binding import (
     unbound_claim_origin,
 )
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.losses import claim_holders
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.state.losses import claim_holders
 
 
 def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:

@@ -29,8 +29,8 @@ from kschedctl.diagnosis.causes.volumes.pvc_helpers import (
 from kschedctl.diagnosis.causes.volumes.sibling_claims import sibling_claim
 from kschedctl.diagnosis.causes.volumes.static_binding_fixes import is_made_for
 from kschedctl.errors import InputError
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.meta import LabelSelector
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements
 
 

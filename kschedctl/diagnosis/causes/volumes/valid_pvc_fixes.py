@@ -40,10 +40,10 @@ from kschedctl.diagnosis.causes.volumes.pvc_helpers import (
     provisioning_effects,
 )
 from kschedctl.diagnosis.causes.volumes.static_binding_fixes import selected_volumes, volume_match_fixes
-from kschedctl.objects.json_patch import add_op, add_with_parents, to_document
 from kschedctl.objects.meta import ObjectMeta
-from kschedctl.objects.phrases import format_names, lower_first
+from kschedctl.objects.patches.json_patch import add_op, add_with_parents, to_document
 from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
+from kschedctl.objects.text.phrases import format_names, lower_first
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 

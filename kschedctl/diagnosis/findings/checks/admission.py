@@ -29,13 +29,13 @@ from kschedctl.diagnosis.findings.subjects import AppliedObjects, ClusterInput, 
 from kschedctl.diagnosis.findings.wording import kubectl_on, title_of
 from kschedctl.errors import Place
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import pointer_tokens
+from kschedctl.objects.patches.json_patch import pointer_tokens
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import Setting
-from kschedctl.simulation.replacement import running_pod
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.simulation.pods.replacement import running_pod
 from kschedctl.simulation.stages import REFUSED_REQUEST, Stage
-from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.parsing.line_map import FieldPath
 
 APPLY_REJECTED = register(
     "apply-rejected",

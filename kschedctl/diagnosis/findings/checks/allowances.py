@@ -30,14 +30,14 @@ from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, SettledCluster
 from kschedctl.diagnosis.findings.wording import agreeing, title_of, titles_of
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.objects.manifest_spec import pod_spec_of
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.patches.json_patch import add_op, remove_op
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
+from kschedctl.sources.operators.embedded_template import embedded_template_path, has_synthesized_template
 
 if TYPE_CHECKING:
     from kschedctl.whatif.simulate import SimulationResult

@@ -15,8 +15,8 @@ from kschedctl.objects.dra import DeviceClass, ResourceSlice
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.simulation.stages import Stage
 
 FEATURE_NOT_SIMULATED = register(

@@ -30,7 +30,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.deploy_tools import HELM, Option
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 
 @runs_on(SettledCluster)

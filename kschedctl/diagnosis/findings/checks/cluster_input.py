@@ -28,8 +28,8 @@ from kschedctl.objects.meta import TimedCondition
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources import completeness
-from kschedctl.sources.snapshot import NAMESPACE_ONLY, Note
+from kschedctl.sources.snapshots import completeness
+from kschedctl.sources.snapshots.snapshot import NAMESPACE_ONLY, Note
 
 _INCOMPLETE: Final = "the input is incomplete"
 _UNKNOWNS: Final = {

@@ -19,12 +19,12 @@ from kschedctl.diagnosis.findings.registry import runs_on
 from kschedctl.diagnosis.findings.requested_pods import RequestedPod, requested_pods
 from kschedctl.diagnosis.findings.subjects import CreatedPods
 from kschedctl.diagnosis.findings.wording import title_of
-from kschedctl.objects.json_patch import pointer_tokens
 from kschedctl.objects.kinds import NAMED_KINDS
 from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.patches.json_patch import pointer_tokens
 from kschedctl.objects.references import IN_EVERY_NAMESPACE, RequiredKey, required_keys
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.similar_names import closest_name
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.text.similar_names import closest_name
 
 _KINDS: Final = ("ConfigMap", "Secret")
 

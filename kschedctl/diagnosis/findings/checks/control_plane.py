@@ -9,8 +9,8 @@ from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import root_
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import CreatedPods
-from kschedctl.objects.phrases import as_sentence
-from kschedctl.simulation.records import loaded_records
+from kschedctl.objects.text.phrases import as_sentence
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.stages import Stage
 
 CONTROL_PLANE_STALLED = register(
@@ -31,7 +31,11 @@ def stalled_components(created: CreatedPods) -> Iterator[Finding]:
     loaded = created.cluster.session.autoscaling.loaded
     if session.cluster.looked_at is None:
         return
-    from kschedctl.simulation.control_plane import controller_manager_stall, has_built_in_controller, scheduler_stall
+    from kschedctl.simulation.recorded.control_plane_health import (
+        controller_manager_stall,
+        has_built_in_controller,
+        scheduler_stall,
+    )
 
     records = loaded_records(loaded)
     pods = {

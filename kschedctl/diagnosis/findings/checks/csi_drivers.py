@@ -24,12 +24,12 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.storage import CsiDriver, CsiNode, PersistentVolume, PersistentVolumeClaim, StorageClass
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.provisioner_refusals import simulated_volume_name
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.volumes.provisioner_refusals import simulated_volume_name
 
 CSI_DRIVER_ABSENT = register(
     "csi-driver-absent",

@@ -12,7 +12,7 @@ from kschedctl.diagnosis.findings.subjects import AppliedObjects, SettledCluster
 from kschedctl.diagnosis.findings.wording import title_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import as_clause
+from kschedctl.objects.text.phrases import as_clause
 from kschedctl.simulation.stages import Stage
 
 CUSTOM_EDIT = register(

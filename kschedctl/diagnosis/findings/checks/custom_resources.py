@@ -16,15 +16,15 @@ from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KINDS, may_create_pods
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.selectors import Selector, companion_selectors, lenient_selector
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.products.bundles import bundle_kind
 from kschedctl.products.node_upgrades import DRAIN_CONTROLLERS
 from kschedctl.products.podless_kinds import MACHINE_KINDS, creates_no_pods, podless_kind
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
-from kschedctl.sources.embedded_template import ROW_GAPS, UNMODELED, UNMODELED_UPDATE
+from kschedctl.sources.operators.embedded_template import ROW_GAPS, UNMODELED, UNMODELED_UPDATE
 
 KINDS_NOT_EVALUATED = register(
     "kinds-not-evaluated",
@@ -110,7 +110,7 @@ def _vendor(api_version: str) -> str:
 
 
 def _may_create_pods(api_version: str, kind: str) -> bool:
-    from kschedctl.sources.custom_workloads import built_in_rules
+    from kschedctl.sources.operators.custom_workloads import built_in_rules
 
     if may_create_pods(api_version, kind):
         return not creates_no_pods(api_version, kind)

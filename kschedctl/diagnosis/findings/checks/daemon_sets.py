@@ -20,12 +20,12 @@ from kschedctl.diagnosis.findings.subjects import SettledCluster, SinglePod
 from kschedctl.diagnosis.findings.wording import title_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.phrases import as_sentence, count_of_total, format_names, nodes_phrase
+from kschedctl.objects.nodes.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.selectors import required_node_affinity
-from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
+from kschedctl.objects.text.phrases import as_sentence, count_of_total, format_names, nodes_phrase
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
@@ -106,7 +106,7 @@ def _kept_off_all_nodes(daemon_set: DaemonSet, session: Session) -> Finding | No
 
 
 def _toleration_step(daemon_set: DaemonSet, taint: Taint) -> str:
-    from kschedctl.simulation.network_plugins import is_network_plugin  # only a failure needs it
+    from kschedctl.simulation.nodes.network_plugins import is_network_plugin  # only a failure needs it
 
     if is_network_plugin(daemon_set):
         return (
@@ -119,7 +119,7 @@ def _toleration_step(daemon_set: DaemonSet, taint: Taint) -> str:
 
 
 def _toleration_proposals(daemon_set: DaemonSet, taint: Taint) -> list[Proposal]:
-    from kschedctl.simulation.network_plugins import is_network_plugin  # only a failure needs these
+    from kschedctl.simulation.nodes.network_plugins import is_network_plugin  # only a failure needs these
     from kschedctl.whatif.template_proposals import add_toleration, template_proposals
 
     instruction = f"If it is meant for those nodes, tolerate the taint {taint.key}"
@@ -137,7 +137,7 @@ def _toleration_proposals(daemon_set: DaemonSet, taint: Taint) -> list[Proposal]
 @runs_on(SettledCluster)
 def assumed_readiness(settled: SettledCluster) -> Iterator[Finding]:
     """Name the nodes that the simulation has made Ready. Only the real plugin can show that it works."""
-    from kschedctl.simulation.network_plugins import newly_networked_nodes  # only a simulation needs it
+    from kschedctl.simulation.nodes.network_plugins import newly_networked_nodes  # only a simulation needs it
 
     api_state = settled.result.api_state
     for plugin, names in newly_networked_nodes(api_state.original, api_state):

@@ -14,8 +14,8 @@ from kschedctl.control_plane.scheduler.framework.configuration import DefaultPre
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Prominence, Weight
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import CreatedPods, Disruptions, SinglePod
-from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 

@@ -18,11 +18,11 @@ from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.diagnosis.findings.wording import agreeing, title_of, titles_of
 from kschedctl.objects.apps import CronJob, Deployment
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal, ProposedPatch
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
 from kschedctl.products.deploy_tools import FLUX, Option, Phase
 from kschedctl.simulation.controllers.release import PAUSED, ReleaseController
 from kschedctl.simulation.stages import Stage

@@ -32,10 +32,10 @@ from kschedctl.objects.references import HelmOwner, ObjectNames
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, RELEASE_NAME, helm_owner
 from kschedctl.simulation.controllers.release import waits_for_consumer
-from kschedctl.simulation.pvc_binding import resolve_storage_class
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.charts import HelmRun
-from kschedctl.sources.content import CHART_PREFIX
+from kschedctl.simulation.volumes.pvc_binding import resolve_storage_class
+from kschedctl.sources.files.content import CHART_PREFIX
+from kschedctl.sources.manifests.charts import HelmRun
 
 WAIT_TIMES_OUT = register(
     "helm-wait-times-out",

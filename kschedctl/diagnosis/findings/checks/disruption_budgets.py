@@ -12,12 +12,12 @@ from kschedctl.diagnosis.findings.subjects import Disruptions, DrainedNodes
 from kschedctl.diagnosis.findings.wording import listed, titles_of
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets, has_scale_subresource
-from kschedctl.simulation.replacement import running_pod
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, has_scale_subresource
+from kschedctl.simulation.pods.replacement import running_pod
 from kschedctl.simulation.stages import Stage
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.state.api_state import ApiState
 
 PDB_SCALE_UNKNOWN = register(
     "pdb-scale-unknown",

@@ -20,23 +20,23 @@ from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.diagnosis.findings.wording import title_of, titles_of
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import is_upstream_group
-from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.objects.pod import PodTemplateSpec
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.text.phrases import as_sentence, plural
+from kschedctl.objects.text.units import format_quantity
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.products.pod_controllers import is_simulated_key
-from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.simulation.workloads.apply import apply_object
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 from kschedctl.whatif.orders import describe_unscheduled
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.pods.tracked_pod import TrackedPod
     from kschedctl.simulation.simulator import Simulator
-    from kschedctl.simulation.tracked_pod import TrackedPod
+    from kschedctl.simulation.state.api_state import ApiState
     from kschedctl.whatif.simulate import SimulationResult
 
 LATER_PODS_PENDING = register(

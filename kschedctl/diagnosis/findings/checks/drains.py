@@ -19,18 +19,18 @@ from kschedctl.diagnosis.findings.subjects import CheckedScenario, Disruptions, 
 from kschedctl.diagnosis.findings.wording import agreeing, listed, titles_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node, is_unreachable
-from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.report_object import Setting
-from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP, ApiState
-from kschedctl.simulation.attachments import host_data_volume
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.text.phrases import duration_phrase
 from kschedctl.simulation.controllers.node_drainer import DrainAction
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.modes import EffectsModel
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.state.api_state import OVERDUE_TIMESTAMP, ApiState
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.volumes.attachments import host_data_volume
 from kschedctl.whatif.disruption.overdue_pods import hangs_drain
 from kschedctl.whatif.risks.effects import RiskEffect
 from kschedctl.whatif.shortfall_wording import terminating_wording

@@ -14,7 +14,7 @@ from kschedctl.diagnosis.findings.refusal_words import no_dry_run
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import AppliedObjects, AppliedWorkloads
 from kschedctl.diagnosis.findings.wording import kubectl_on, title_of, titles_of
-from kschedctl.objects.wording import quotation
+from kschedctl.objects.reporting.wording import quotation
 from kschedctl.simulation.stages import Stage
 
 DRY_RUN_REJECTED = register(

@@ -10,8 +10,8 @@ from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import CheckedScenario
 from kschedctl.diagnosis.findings.wording import agreeing, export_command, listed, title_of, titles_of
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.simulation.stages import Stage
 
 UNSCHEDULED_NOT_COUNTED = register(

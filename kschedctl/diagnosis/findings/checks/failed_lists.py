@@ -44,8 +44,8 @@ from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.workload_autoscalers import ScaledObject, VerticalPodAutoscaler
 from kschedctl.products.deploy_tools import CHART_LABEL
-from kschedctl.sources.missing_kinds import UNAVAILABLE, failed_kinds
-from kschedctl.sources.snapshot import Header
+from kschedctl.sources.snapshots.missing_kinds import UNAVAILABLE, failed_kinds
+from kschedctl.sources.snapshots.snapshot import Header
 
 Need = Activity | Kind
 """Something that a question does, or a kind whose objects it refers to."""

@@ -23,8 +23,8 @@ from kschedctl.diagnosis.findings.wording import agreeing, kubectl_on, listed, t
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node, is_unreachable
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.changes import FailDomain

@@ -26,12 +26,12 @@ from kschedctl.diagnosis.findings.subjects import CreatedPods, Disruptions, Sett
 from kschedctl.diagnosis.findings.wording import listed, pods_of, title_of, titles_of
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.extensions import WebhookService
-from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import plural
 from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
 from kschedctl.products.pod_controllers import is_simulated_key
 from kschedctl.simulation.controllers.gate_owners import foreign_gates
-from kschedctl.simulation.replacement import replacement_pod, running_pod
+from kschedctl.simulation.pods.replacement import replacement_pod, running_pod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 

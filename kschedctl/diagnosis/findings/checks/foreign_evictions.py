@@ -22,14 +22,14 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.products.operator_budgets import LIFTED_BUDGETS, LiftedBudget
 from kschedctl.products.pod_controllers import is_catch_all, is_node_agent
-from kschedctl.simulation.operator_budgets import has_standby, lifting_rule
+from kschedctl.simulation.eviction.operator_budgets import has_standby, lifting_rule
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.changes import DrainNodes
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.state.api_state import ApiState
 
 EVICTION_WEBHOOK = register(
     "eviction-webhook",
@@ -229,7 +229,7 @@ def _unknown_controllers(pods: Iterable[Pod | AdmittedPod]) -> Iterator[Finding]
             group_kind = owner.api_version.rpartition("/")[0], owner.kind
             owners_by_kind.setdefault(group_kind, set()).add(WorkloadKey(owner.kind, pod.namespace, owner.name))
     for (group, kind), owners in sorted(owners_by_kind.items()):
-        from kschedctl.sources.custom_workloads import built_in_rules
+        from kschedctl.sources.operators.custom_workloads import built_in_rules
 
         if (group, kind) not in built_in_rules():
             yield UNKNOWN_CONTROLLER.finding(

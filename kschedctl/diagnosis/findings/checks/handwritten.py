@@ -14,9 +14,9 @@ from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.diagnosis.findings.wording import export_command, listed, titles_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.phrases import as_sentence, format_names, plural
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.report_object import NamedObject, Setting
+from kschedctl.objects.text.phrases import as_sentence, format_names, plural
 from kschedctl.objects.well_known import ARCH, HOSTNAME, OS
 from kschedctl.simulation.handwritten import SuppliedField
 from kschedctl.simulation.stages import Stage

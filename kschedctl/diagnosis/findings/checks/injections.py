@@ -20,11 +20,11 @@ from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.diagnosis.findings.registry import runs_on
 from kschedctl.diagnosis.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.diagnosis.findings.wording import title_of
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
 from kschedctl.objects.manifest_spec import dry_run_of
-from kschedctl.objects.pod_requests import CPU, MEMORY, pod_requests
+from kschedctl.objects.pods.pod_requests import CPU, MEMORY, pod_requests
 from kschedctl.objects.quantity import ZERO, parse_quantity
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.simulation.store import Store
 

@@ -34,13 +34,13 @@ from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.missing_kinds import NODES_FORBIDDEN, UNAVAILABLE
+from kschedctl.sources.snapshots.missing_kinds import NODES_FORBIDDEN, UNAVAILABLE
 
 PDB_STATUS_MISSING = register(
     "pdb-status-missing",

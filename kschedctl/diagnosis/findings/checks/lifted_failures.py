@@ -16,7 +16,7 @@ from kschedctl.objects.selectors import SelectorError, parse_label_selector
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
-    from kschedctl.simulation.records import Record, Records
+    from kschedctl.simulation.recorded.records import Record, Records
     from kschedctl.simulation.session import Session
     from kschedctl.simulation.store import Store
 

@@ -22,17 +22,17 @@ from kschedctl.diagnosis.findings.wording import agreeing, listed, title_of
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.field_errors import too_long
-from kschedctl.objects.json_patch import pointer_tokens, replace_op
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.patches.json_patch import pointer_tokens, replace_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.products.deploy_tools import HELM
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.data_size import MAX_DATA_SIZE
-from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
+from kschedctl.sources.validation.data_size import MAX_DATA_SIZE
+from kschedctl.sources.validation.removed_api_versions import REMOVED_VERSIONS
 
 # Deploy tools differ in whether they reject unknown fields or drop them, and the cluster may know newer ones.
 DOCUMENT_INVALID = register(

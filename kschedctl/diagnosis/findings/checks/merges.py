@@ -12,7 +12,7 @@ from kschedctl.diagnosis.findings.finding import Excuse, Finding, Prominence, We
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import AppliedObjects
 from kschedctl.diagnosis.findings.wording import agreeing, title_of, titles_of
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.stages import Stage
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.findings.finding import CheckDefinition, Excuse, Finding, Prominence, Weight
 from kschedctl.diagnosis.findings.registry import register
-from kschedctl.objects.phrases import as_sentence, format_names, plural
-from kschedctl.objects.wording import describe_command
+from kschedctl.objects.reporting.wording import describe_command
+from kschedctl.objects.text.phrases import as_sentence, format_names, plural
 from kschedctl.simulation.stages import Stage
 
 if TYPE_CHECKING:

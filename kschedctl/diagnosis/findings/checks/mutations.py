@@ -13,8 +13,8 @@ from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.diagnosis.findings.wording import ASK_SERVER, split_words, titles_of
 from kschedctl.errors import Place
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaSpec
 from kschedctl.products.podless_kinds import podless_kind
 from kschedctl.simulation.session import Session

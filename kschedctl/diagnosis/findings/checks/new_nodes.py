@@ -13,14 +13,14 @@ from kschedctl.diagnosis.findings.subjects import Disruptions, SettledCluster, U
 from kschedctl.diagnosis.findings.wording import titles_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.wording import Wording
-from kschedctl.simulation.added_nodes import Lack
-from kschedctl.simulation.agents.evidence import AgentEvidence
-from kschedctl.simulation.agents.needs import is_needed_by_tracked, pods_without_driver
-from kschedctl.simulation.agents.new_nodes import lacks_of_copy
+from kschedctl.objects.nodes.node_pools import pool_or_instance_type
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.simulation.nodes.agents.evidence import AgentEvidence
+from kschedctl.simulation.nodes.agents.needs import is_needed_by_tracked, pods_without_driver
+from kschedctl.simulation.nodes.agents.new_nodes import lacks_of_copy
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.state.added_nodes import Lack
 from kschedctl.whatif.scale_up.daemon_set_slots import crowded_out_pods
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.template_proposals import add_toleration, template_proposals

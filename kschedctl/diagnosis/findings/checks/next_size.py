@@ -11,8 +11,8 @@ from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.diagnosis.findings.finding import Finding, Weight
 from kschedctl.diagnosis.findings.registry import register
 from kschedctl.diagnosis.findings.wording import titles_of
-from kschedctl.objects.phrases import as_sentence
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.phrases import as_sentence
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.simulation.stages import Stage
 
 if TYPE_CHECKING:

@@ -14,11 +14,11 @@ from kschedctl.diagnosis.findings.unread_kinds import Gaps
 from kschedctl.diagnosis.findings.wording import EXPORT_STEP, export_command, split_words
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.text.phrases import as_sentence, format_names, plural
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.tracked_pod import TrackedPod
 
 AUTOSCALER_NOT_MODELED = register(
     "autoscaler-not-modeled",

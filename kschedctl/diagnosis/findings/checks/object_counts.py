@@ -23,14 +23,14 @@ from kschedctl.objects.apps import DaemonSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota, Service
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import usual_plural
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.references import stored_form
-from kschedctl.objects.wording import describe_command
+from kschedctl.objects.reporting.wording import describe_command
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
-from kschedctl.sources.charts import HelmRun, RevisionRecord
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.manifests.charts import HelmRun, RevisionRecord
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 QUOTA_OBJECT_COUNT = register(
     "quota-object-count",

@@ -17,10 +17,10 @@ from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import Disruptions, DrainedNodes, RepeatedQuestion, UpgradedPools
 from kschedctl.diagnosis.findings.wording import kubectl_on, listed, titles_of
 from kschedctl.objects.node import Taint
-from kschedctl.objects.node_pools import is_in_cloud_pool
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.nodes.node_pools import is_in_cloud_pool
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.storage import StorageClass
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
@@ -29,7 +29,7 @@ from kschedctl.whatif.risks.effects import RiskEffect
 
 if TYPE_CHECKING:
     from kschedctl.objects.pod import Pod
-    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.state.api_state import ApiState
     from kschedctl.whatif.disruption.drain import DrainSimulation
     from kschedctl.whatif.risks.failure_tolerance import FatalFailure
     from kschedctl.whatif.simulate import SimulationResult

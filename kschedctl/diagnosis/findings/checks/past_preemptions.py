@@ -13,10 +13,10 @@ from kschedctl.diagnosis.findings.subjects import ClusterInput, SinglePod
 from kschedctl.diagnosis.findings.wording import title_of
 from kschedctl.objects.events import PREEMPTED, CoreEvent
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.evidence import is_eviction_event
+from kschedctl.sources.recorded.evidence import is_eviction_event
 
 if TYPE_CHECKING:
     from kschedctl.simulation.store import Store
@@ -53,7 +53,7 @@ def other_evictions(single_pod: SinglePod) -> Iterator[Finding]:
         eviction_wording,
         evictions_summary,
     )
-    from kschedctl.simulation.recorded_evictions import past_evictions
+    from kschedctl.simulation.recorded.evictions import past_evictions
 
     workload = root_owner(decision.pod.pod, decision.cluster.objects)
     evictions = [
@@ -74,7 +74,7 @@ def past_preemptions(single_pod: SinglePod) -> Iterator[Finding]:
     if decision is None or not cluster.cached(_has_preemptions):
         return
     # Few inputs have a preemption.
-    from kschedctl.simulation.recorded_preemptions import MAX_USER_PRIORITY, RecordedPreemptions
+    from kschedctl.simulation.recorded.preemptions import MAX_USER_PRIORITY, RecordedPreemptions
 
     preemptions = RecordedPreemptions.of(cluster.session.autoscaling.loaded)
     store = preemptions.records.store

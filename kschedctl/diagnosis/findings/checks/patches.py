@@ -9,7 +9,7 @@ from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.diagnosis.findings.wording import title_of
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.stages import Stage
 
 PATCH_DROPS_FIELDS = register(

@@ -18,18 +18,18 @@ from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import CreatedPods
 from kschedctl.diagnosis.findings.wording import listed, title_of
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.patches.json_patch import pointer
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.products.platforms import EKS_FARGATE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
-from kschedctl.simulation.replacement import running_pod
+from kschedctl.simulation.pods.replacement import running_pod
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.line_map import FieldPath
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 PLATFORM_UNSUPPORTED = register(
     "platform-unsupported",

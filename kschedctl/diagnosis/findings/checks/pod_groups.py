@@ -15,9 +15,9 @@ from kschedctl.diagnosis.findings.finding import Excuse, Finding, Prominence, We
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
+from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.simulation.stages import Stage
 
 _GROUPS: Final = "GenericWorkload"

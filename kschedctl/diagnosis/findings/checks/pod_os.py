@@ -22,17 +22,17 @@ from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, blocke
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import CreatedPods
 from kschedctl.diagnosis.findings.wording import kubectl_on, title_of
+from kschedctl.objects.digests.security_fields import security_template
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import PodTemplateSpec
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.security_fields import security_template
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.well_known import OS
-from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.stages import Stage
 
 POD_OS_MISMATCH = register(

@@ -25,16 +25,16 @@ from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import CheckedScenario, SettledCluster
 from kschedctl.diagnosis.findings.wording import listed, titles_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.phrases import as_sentence, format_names
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
-from kschedctl.objects.wording import quotation
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.reporting.wording import quotation
+from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.simulation.stages import Stage
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.api_state import ApiState
-    from kschedctl.simulation.pool_move import PoolMove
+    from kschedctl.simulation.state.api_state import ApiState
+    from kschedctl.simulation.state.pool_move import PoolMove
     from kschedctl.whatif.node_planning.replacement_check import ReplacementCheck
 
 ALLOCATABLE_ESTIMATED = register(

@@ -20,17 +20,17 @@ from kschedctl.diagnosis.findings.wording import agreeing, title_of, titles_of
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.kinds import KIND_BY_TYPE, kind_of
 from kschedctl.objects.kueue import QUEUE_LABEL, ClusterQueue, Cohort, KueueWorkload, LocalQueue, is_queued
-from kschedctl.objects.mismatch import Mismatch, mismatch_settings, missing_object
-from kschedctl.objects.phrases import as_sentence, format_names, join_with_or, plural
+from kschedctl.objects.reporting.mismatch import Mismatch, mismatch_settings, missing_object
+from kschedctl.objects.text.phrases import as_sentence, format_names, join_with_or, plural
 from kschedctl.products.add_on_versions import KUEUE, KUEUE_MANIFEST_DEFAULTS
 from kschedctl.simulation.controllers.kueue import QUEUE_KINDS, KueueController, admission_of
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.simulation.stages import BlockReason, Stage
-from kschedctl.simulation.tracked_pod import PodOrigin
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.kueue.unmodeled import UnmodeledFeatures
     from kschedctl.control_plane.kueue.workload_info import WorkloadInfo
-    from kschedctl.simulation.queue_admission import QueueAdmission
+    from kschedctl.simulation.workloads.queue_admission import QueueAdmission
 
 QUEUE_NOT_EVALUATED = register(
     "queue-not-evaluated",
@@ -100,7 +100,7 @@ def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
         yield from _missing_kinds(created, [job for job in jobs if job is not None and not _is_running(job)])
         return
     # Most clusters have no Kueue.
-    from kschedctl.simulation.queue_admission import try_admission
+    from kschedctl.simulation.workloads.queue_admission import try_admission
 
     if created.simulator is not None:
         admission = admission_of(created.simulator.controllers)
@@ -176,7 +176,7 @@ def workloads_left_waiting(settled: SettledCluster) -> Iterator[Finding]:
         return
     if any(task.origin is PodOrigin.NEW for task in result.tasks) and not spec.changes:
         return  # the question is about those pods
-    from kschedctl.simulation.queue_admission import try_admission
+    from kschedctl.simulation.workloads.queue_admission import try_admission
 
     stuck_reasons, waiting_reasons = _hold_reasons(settled, admission or try_admission(result.session))
     yield from _hold_findings(stuck_reasons, is_blocker=is_unchanged)

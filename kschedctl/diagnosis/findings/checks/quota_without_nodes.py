@@ -18,12 +18,12 @@ from kschedctl.diagnosis.findings.registry import runs_on
 from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_quantity
 from kschedctl.simulation.controllers.unread_nodes import UnreadNodes
 from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count, quota_blocked_pods
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, quota_blocked_pods
 from kschedctl.whatif.simulate import SimulationResult, start_simulator
 
 _OTHER_SEEDS: Final = (1, 2, 3)

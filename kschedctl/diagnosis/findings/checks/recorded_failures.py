@@ -28,16 +28,16 @@ from kschedctl.diagnosis.findings.wording import kubectl_on, listed, title_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.manifest_spec import dry_run_of
-from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.products.start_failures import named_volume_users, start_failure_of
-from kschedctl.simulation.records import Records, is_supplied
+from kschedctl.simulation.recorded.records import Records, is_supplied
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.evidence import bounded
+from kschedctl.sources.recorded.evidence import bounded
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.autoscaling.results import NewNode
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from kschedctl.objects.meta import TopLevel
     from kschedctl.simulation.session import Session
     from kschedctl.simulation.store import Store
-    from kschedctl.sources.provenance import SkippedObject
+    from kschedctl.sources.parsing.provenance import SkippedObject
     from kschedctl.whatif.contradictions import Contradiction, Contradictions
     from kschedctl.whatif.simulate import SimulationResult
 
@@ -271,7 +271,7 @@ def _pod_findings(
     store_after: Store | None = None,
     skipped_objects: Sequence[SkippedObject] = (),
 ) -> Iterator[Finding]:
-    from kschedctl.simulation.pod_start import are_volume_users_gone
+    from kschedctl.simulation.pods.pod_start import are_volume_users_gone
     from kschedctl.whatif.contradictions import binding_webhook
 
     if not (contradictions := _contradictions(cluster.session)):

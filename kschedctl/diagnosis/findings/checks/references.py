@@ -31,10 +31,10 @@ from kschedctl.objects.kinds import is_upstream_group, object_key
 from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.references import required_references, stored_form
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 CONFIG_MISSING = register(
     "config-missing",

@@ -13,9 +13,9 @@ from kschedctl.diagnosis.findings.registry import register, registered_check, ru
 from kschedctl.diagnosis.findings.subjects import CheckedScenario
 from kschedctl.diagnosis.findings.wording import title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.proposal import Proposal, ProposedPatch
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.patches.json_patch import add_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.text.units import format_quantity
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.scenarios.changed_rules import governed_namespaces
 

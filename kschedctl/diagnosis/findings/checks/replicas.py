@@ -14,18 +14,18 @@ from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import CreatedPods, Disruptions, DrainedNodes, SettledCluster
 from kschedctl.diagnosis.findings.wording import GRANT_ACCESS, PRINT_ROLE, listed, split_words, title_of
 from kschedctl.objects.apps import ReplicaSet
-from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.proposal import Proposal, ProposedPatch
+from kschedctl.objects.patches.json_patch import add_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.embedded_template import ELASTIC
+from kschedctl.sources.operators.embedded_template import ELASTIC
 
 if TYPE_CHECKING:
     from kschedctl.objects.pod import Pod
-    from kschedctl.simulation.api_state import ApiState
     from kschedctl.simulation.simulator import Simulator
+    from kschedctl.simulation.state.api_state import ApiState
     from kschedctl.whatif.simulate import SimulationResult
 
 REPLICAS_NOT_APPLIED = register(
@@ -176,7 +176,7 @@ def replicas_of_drainable(disruptions: Disruptions) -> Iterator[Finding]:
 
 def _temporary_replicas(result: SimulationResult, evicted_pods: Callable[[], Iterable[Pod]]) -> Iterator[Finding]:
     from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
-    from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+    from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
 
     api_state = result.api_state
     floors = {}
@@ -219,7 +219,7 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
     namespaces = {obj.namespace for obj in cluster.objects.all(ScaledObject).values() if obj.spec.fallback}
     if not namespaces:
         return
-    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.state.api_state import ApiState
 
     if simulator is not None:
         api_state = simulator.api_state
@@ -275,7 +275,7 @@ def replicas_fit(simulator: Simulator, counts: Sequence[tuple[Workload, int]]) -
     """
     if sum(replicas for _, replicas in counts) > MAX_GENERATED_PODS:
         return False  # more than Kubernetes supports
-    from kschedctl.simulation.replicas import scale
+    from kschedctl.simulation.workloads.replicas import scale
 
     with simulator.fork() as forked_simulator:
         added_count = 0

@@ -18,10 +18,9 @@ from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.diagnosis.findings.wording import EXPORT_STEP, export_command, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import as_sentence, format_names
-from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.objects.workload_autoscalers import ScaledObject, VerticalPodAutoscaler
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import (
     demand_of_new_pods,
     has_edited_autoscaler,
@@ -33,6 +32,7 @@ from kschedctl.simulation.controllers.horizontal_autoscaler import (
 from kschedctl.simulation.controllers.vpa_updater import active_vpa, limit_ranges_in
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.state.api_state import ApiState
 
 RIGHT_SIZE_SKIPPED = register(
     "right-size-skipped",
@@ -206,7 +206,7 @@ def _may_be_edited(api_state: ApiState, bounds: ReplicaBounds) -> bool:
     live = api_state.loaded.find(type(applied), applied.name, applied.namespace)
     if live is None or not live.metadata.kschedctl_stored_by:
         return False
-    from kschedctl.sources.older_snapshots import sets_unstored_fields
+    from kschedctl.sources.stored_forms.older_snapshots import sets_unstored_fields
 
     if isinstance(live, ScaledObject) and isinstance(applied, ScaledObject) and has_uncompared_amounts(live, applied):
         return True

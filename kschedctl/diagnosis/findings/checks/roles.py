@@ -12,10 +12,10 @@ from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import AppliedObjects, AppliedWorkloads
 from kschedctl.diagnosis.findings.wording import title_of
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.wording import quotation
+from kschedctl.objects.reporting.wording import quotation
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.tracked_pod import TrackedPod
 
 ROLES_DO_NOT_FIT = register(
     "roles-do-not-fit",

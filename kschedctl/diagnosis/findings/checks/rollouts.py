@@ -18,16 +18,16 @@ from kschedctl.diagnosis.findings.subjects import ChangesBeforeCount, CheckedSce
 from kschedctl.diagnosis.findings.wording import title_of, titles_of
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.phrases import as_sentence, plural
-from kschedctl.objects.template_digest import RESTARTED, ROLLOUT_KINDS, UNKNOWN_DIGEST
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.digests.template_digest import RESTARTED, ROLLOUT_KINDS, UNKNOWN_DIGEST
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.simulation.controllers.stateful_set import unblocked_stateful_sets
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.run_state import AppliedWorkload
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.tracked_pod import PodOrigin
-from kschedctl.sources.embedded_template import running_pods
+from kschedctl.simulation.state.run_state import AppliedWorkload
+from kschedctl.sources.operators.embedded_template import running_pods
 from kschedctl.whatif.simulate import SimulationResult, simulate
 
 WORKLOAD_UNFINISHED = register(

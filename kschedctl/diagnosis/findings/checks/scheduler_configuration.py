@@ -18,7 +18,7 @@ from kschedctl.diagnosis.findings.finding import Excuse, Finding, Prominence, We
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.diagnosis.findings.wording import NEW_SNAPSHOT, agreeing, listed
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.products.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
@@ -97,7 +97,7 @@ def dropped_annotations(cluster: ClusterInput) -> Iterator[Finding]:
     kept_pattern_lists = [header.kept_annotations for header in cluster.headers if header.is_reduced]
     if not kept_pattern_lists:
         return
-    from kschedctl.sources.kept_annotations import ALL_ANNOTATIONS, is_kept_annotation
+    from kschedctl.sources.applied.kept_annotations import ALL_ANNOTATIONS, is_kept_annotation
 
     def is_dropped(annotation_key: str) -> bool:
         return not all(is_kept_annotation(annotation_key, patterns) for patterns in kept_pattern_lists)

@@ -11,10 +11,10 @@ from kschedctl.diagnosis.findings.subjects import AppliedRelease
 from kschedctl.diagnosis.findings.wording import listed
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import kind_of
-from kschedctl.objects.phrases import join_with_or
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import join_with_or
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.snapshot import ServedKinds, recorded_served_kinds
+from kschedctl.sources.snapshots.snapshot import ServedKinds, recorded_served_kinds
 
 CRD_MISSING = register(
     "crd-missing",

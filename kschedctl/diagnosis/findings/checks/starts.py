@@ -22,16 +22,16 @@ from kschedctl.diagnosis.findings.registry import runs_on
 from kschedctl.diagnosis.findings.subjects import DrainedNodes, SettledCluster
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import CRASH_REASONS, Pod
+from kschedctl.objects.reporting.wording import Wording, describe_command
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.objects.wording import Wording, describe_command
-from kschedctl.simulation.api_state import TERMINATION_GRACE
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets, PdbState
-from kschedctl.simulation.records import MAX_AGE, Records, created_after, loaded_records
-from kschedctl.simulation.slow_starts import slow_pod_wording
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, PdbState
+from kschedctl.simulation.recorded.records import MAX_AGE, Records, created_after, loaded_records
+from kschedctl.simulation.recorded.slow_starts import slow_pod_wording
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.simulation.state.api_state import TERMINATION_GRACE
+from kschedctl.sources.parsing.untyped_data import mapping_at
 from kschedctl.whatif.changes.changes import DrainNodes
 from kschedctl.whatif.missing_pods import Shortfall, lacks_ready_pods
 from kschedctl.whatif.unstarted_pods import (

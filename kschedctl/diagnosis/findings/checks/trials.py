@@ -9,7 +9,7 @@ from kschedctl.diagnosis.findings.checks.admission import write_findings
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.diagnosis.findings.registry import runs_on
 from kschedctl.diagnosis.findings.subjects import Disruptions
-from kschedctl.simulation.drain_requests import DrainRequests
+from kschedctl.simulation.eviction.drain_requests import DrainRequests
 
 
 @runs_on(Disruptions)

@@ -15,13 +15,13 @@ from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import AppliedObjects
 from kschedctl.diagnosis.findings.wording import title_of, titles_of
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.products.bundles import BundleKind, bundle_kind
 from kschedctl.products.sync_errors import NEXT_STEPS, REASON, RENDERED, SYNC_ERROR, RenderGap
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.content import KUSTOMIZE_PREFIX
-from kschedctl.sources.provenance import SkippedObject
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.files.content import KUSTOMIZE_PREFIX
+from kschedctl.sources.parsing.provenance import SkippedObject
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 NOT_RENDERED = register(
     "not-rendered",

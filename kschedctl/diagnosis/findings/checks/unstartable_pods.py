@@ -21,14 +21,14 @@ from kschedctl.diagnosis.findings.requested_pods import RequestedPod, requested_
 from kschedctl.diagnosis.findings.start_mistakes import start_mistakes
 from kschedctl.diagnosis.findings.subjects import CreatedPods
 from kschedctl.diagnosis.findings.wording import title_of
-from kschedctl.objects.json_patch import pointer, to_document, value_at
 from kschedctl.objects.manifest_spec import ManifestPodSpec
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.patches.json_patch import pointer, to_document, value_at
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.simulation.records import loaded_records
+from kschedctl.objects.text.phrases import lower_first
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
 

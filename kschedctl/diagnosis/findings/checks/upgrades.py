@@ -22,14 +22,14 @@ from kschedctl.diagnosis.findings.subjects import UpgradedPools
 from kschedctl.diagnosis.findings.wording import agreeing, listed, split_words, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
+from kschedctl.objects.nodes.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.simulation.attachments import local_volumes_by_node
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.volumes.attachments import local_volumes_by_node
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
 from kschedctl.whatif.orders import can_repeat

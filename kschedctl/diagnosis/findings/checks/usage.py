@@ -16,14 +16,14 @@ from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import MovedPods, SettledCluster, SinglePod
 from kschedctl.diagnosis.findings.wording import listed
 from kschedctl.objects.kinds import is_upstream_group
-from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import MEMORY
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.pods.pod_requests import MEMORY
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import format_distinct_amounts
 from kschedctl.objects.usage import sampled_at
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.usage import WHOLE_POD, limit_of, pod_or_template, resources_by_container, sampled_pods
 
 if TYPE_CHECKING:

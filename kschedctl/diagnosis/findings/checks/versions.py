@@ -27,7 +27,7 @@ from kschedctl.products.add_on_versions import ADD_ONS
 from kschedctl.products.older_kubernetes import COMPARED_VERSIONS, VersionDifference
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 _DIFFERS: Final = "the cluster runs another version"
 _COMPARE_VERSIONS: Final = "Check the Kubernetes changelog for scheduling changes between those two versions"

@@ -30,21 +30,21 @@ from kschedctl.diagnosis.findings.subjects import CreatedPods, Disruptions, Plan
 from kschedctl.diagnosis.findings.wording import listed
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import add_op, to_document
-from kschedctl.objects.loss import loss_clauses, safeguard, worst_first
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import as_sentence
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.patches.json_patch import add_op, to_document
+from kschedctl.objects.reporting.loss import loss_clauses, safeguard, worst_first
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.simulation.attachments import waiting_for_volumes
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.provisioner_refusals import refused_claim_field, simulated_volume_name
-from kschedctl.simulation.replacement import running_pod
+from kschedctl.simulation.pods.replacement import running_pod
+from kschedctl.simulation.recorded.start_wording import attached_elsewhere_wording, joining_advice
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.start_wording import attached_elsewhere_wording, joining_advice
+from kschedctl.simulation.volumes.attachments import waiting_for_volumes
+from kschedctl.simulation.volumes.provisioner_refusals import refused_claim_field, simulated_volume_name
 from kschedctl.whatif.risks.effects import DisruptionKind
 
 if TYPE_CHECKING:
@@ -116,7 +116,7 @@ VOLUME_DELETED = register(
 @runs_on(SettledCluster)
 def deleted_volumes(settled: SettledCluster) -> Iterator[Finding]:
     """Name the PVCs that go. A blocked drain counts as finished, since the user is about to unblock it."""
-    from kschedctl.simulation.losses import lost_claims  # only a simulation needs it
+    from kschedctl.simulation.state.losses import lost_claims  # only a simulation needs it
 
     result = settled.result
     if losses := worst_first(lost_claims(result.api_state, result.leaving_pods)):
@@ -369,7 +369,7 @@ def separated_volume_users(disruptions: Disruptions) -> Iterator[Finding]:
 @runs_on(Disruptions)
 def volumes_of_unreachable_nodes(disruptions: Disruptions) -> Iterator[Finding]:
     """Report the replacement pods whose volume stays attached, because the old pod never finishes terminating."""
-    from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever
+    from kschedctl.simulation.nodes.lifecycle import UNREACHABLE_NO_EXECUTE, tolerates_forever
 
     if not disruptions.survival.is_required or disruptions.survival.mode is not FailMode.UNREACHABLE:
         return

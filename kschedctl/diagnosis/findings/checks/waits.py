@@ -5,7 +5,7 @@ from __future__ import annotations
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight
 from kschedctl.diagnosis.findings.registry import register
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.simulation.stages import Stage
 
 WORKLOAD_WAITING = register(

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from kschedctl.diagnosis.causes.stages.pdb_wording import no_eviction_clause
-from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.explain.present_model import HeldPod
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.state.api_state import ApiState
 
 
 def held_pods(cluster: Cluster, pods: Iterable[Pod]) -> Iterator[HeldPod]:

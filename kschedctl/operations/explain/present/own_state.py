@@ -15,7 +15,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.present_model import OwnState
 from kschedctl.reports.explain.shortfalls import record_report
 from kschedctl.reports.summaries import caveat_of, with_caveats
-from kschedctl.simulation.slow_starts import slow_pod_wording
+from kschedctl.simulation.recorded.slow_starts import slow_pod_wording
 from kschedctl.whatif.missing_pods import Shortfall
 
 

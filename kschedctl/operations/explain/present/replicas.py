@@ -33,11 +33,11 @@ from kschedctl.reports.explain.present_model import ReplicaFit
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import BlockedCause, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
-from kschedctl.simulation.attachments import blocked_by_volumes, waiting_for_volumes
-from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
+from kschedctl.simulation.pods.pod_start import MULTI_ATTACH_RULE
+from kschedctl.simulation.pods.tracked_pod import pod_count
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.simulation.volumes.attachments import blocked_by_volumes, waiting_for_volumes
 from kschedctl.whatif.pod_distribution import bound_pods
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate

@@ -19,9 +19,9 @@ from kschedctl.diagnosis.findings.subjects import ClusterInput
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.taint_roles import is_being_removed
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.taint_roles import is_being_removed
 from kschedctl.objects.well_known import ZONE
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.present.own_state import with_job_state
@@ -31,7 +31,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import BATCH_KINDS
 from kschedctl.reports.explain.present_model import HeldPod, RunningPods
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
+from kschedctl.simulation.pods.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod

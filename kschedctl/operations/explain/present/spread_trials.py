@@ -19,7 +19,7 @@ from kschedctl.diagnosis.causes.placement.uneven import UnevenCause
 from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.diagnosis.findings.wording import kubectl_on
 from kschedctl.objects.apps import Deployment, StatefulSet
-from kschedctl.objects.template_digest import RESTARTED, SIMULATED_RESTART
+from kschedctl.objects.digests.template_digest import RESTARTED, SIMULATED_RESTART
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.questions import definitions_of, fixes_among
 from kschedctl.reports.explain.present_model import RestartProof, UnevenPods

@@ -10,8 +10,8 @@ from kschedctl.diagnosis.advice.best_effort import fix_errors
 from kschedctl.diagnosis.causes.placement.uneven import UnevenCause, UnevenFacts, uneven_cause
 from kschedctl.diagnosis.causes.placement.wording import uneven_placement_wording
 from kschedctl.diagnosis.findings.checks.placement import UNEVEN_SPREAD
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.present_model import UnevenPods

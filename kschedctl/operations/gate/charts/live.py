@@ -24,7 +24,7 @@ from kschedctl.operations.gate.charts.offline import OfflinePlanner
 from kschedctl.operations.gate.charts.plan import ChartPlan, Variant
 from kschedctl.operations.gate.charts.target import ChartTarget
 from kschedctl.operations.gate.charts.traces import is_created_without_deletion, rendered_objects
-from kschedctl.sources.charts import HelmAction, HelmRun
+from kschedctl.sources.manifests.charts import HelmAction, HelmRun
 
 
 class LivePlanner:

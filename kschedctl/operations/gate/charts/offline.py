@@ -43,7 +43,7 @@ from kschedctl.operations.gate.charts.reach import (
 )
 from kschedctl.operations.gate.charts.target import ChartTarget
 from kschedctl.operations.gate.charts.traces import named_in_specs, owned_secrets, rendered_objects
-from kschedctl.sources.charts import HelmAction
+from kschedctl.sources.manifests.charts import HelmAction
 
 _NEXT_REVISION: Final = 9973
 """Stands for the next number. All that is known of it is that no deployed template has it."""

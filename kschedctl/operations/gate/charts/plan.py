@@ -9,7 +9,7 @@ from msgspec import Struct, field
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.findings.finding import CheckDefinition, Finding
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.charts import RenderedChart
+from kschedctl.sources.manifests.charts import RenderedChart
 
 
 class UnknownFact(Struct, frozen=True):

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kschedctl.diagnosis.advice.best_effort import fix_errors
 from kschedctl.gitops.charts.package import file_of_template
 from kschedctl.gitops.documents import SOURCE
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.operations.gate.charts.runner import ChartRunner, ChartSession
 from kschedctl.operations.gate.charts.steps import AskAgain, ChartSteps
 from kschedctl.operations.gate.charts.traces import key_of_object

@@ -26,8 +26,8 @@ from kschedctl.operations.gate.scenario import OtherHistory, ScenarioRun
 from kschedctl.operations.shared.alternatives import Alternative
 from kschedctl.operations.shared.early_verdict import VerdictFilter
 from kschedctl.operations.simulate.api import SimulationQuestion
-from kschedctl.sources.charts import HelmAction, add_values_hint, is_chart
-from kschedctl.sources.content import RenderedManifests
+from kschedctl.sources.files.content import RenderedManifests
+from kschedctl.sources.manifests.charts import HelmAction, add_values_hint, is_chart
 from kschedctl.whatif.scenarios.scenario import Scenario
 
 Ask = Callable[[Scenario, SimulationQuestion, Cluster, Observer], ScenarioRun]

@@ -18,15 +18,15 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.gitops.charts.values import value_of
 from kschedctl.gitops.documents import SOURCE, Object, get
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import add_with_parents, apply_patch
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod_requests import CPU, MEMORY, to_saturated_units
+from kschedctl.objects.patches.json_patch import add_with_parents, apply_patch
+from kschedctl.objects.pods.pod_requests import CPU, MEMORY, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.operations.gate.charts.value_search import Objects
 from kschedctl.reports.fixes import FixChange, FixReport, ManifestEdit, RemedyChange
 from kschedctl.simulation.session import Session
-from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.namespacing import with_default_namespace
+from kschedctl.sources.parsing.line_map import FieldPath
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.decoding import decode_manifest

@@ -18,9 +18,9 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.gitops.charts.options import RESET_THEN_REUSE_VALUES
 from kschedctl.gitops.charts.values import Assignment, ValueChange, value_of
 from kschedctl.gitops.documents import load
-from kschedctl.objects.json_patch import apply_patch
-from kschedctl.objects.phrases import format_names, join_sentences
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.patches.json_patch import apply_patch
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.text.phrases import format_names, join_sentences
 from kschedctl.operations.gate.charts.runner import ChartSession
 from kschedctl.operations.gate.charts.smaller_release import smaller_releases
 from kschedctl.operations.gate.charts.traces import key_of_object
@@ -30,8 +30,8 @@ from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.standing import Standing
 from kschedctl.reports.fixes import FixReport, HelmValue, ManifestEdit, RemedyChange
 from kschedctl.reports.gate.model import ScenarioResult
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.provenance import COMMAND_LINE
+from kschedctl.sources.parsing.line_map import path_text
+from kschedctl.sources.parsing.provenance import COMMAND_LINE
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import parse_entry
 from kschedctl.whatif.changes.changes import Change, Delete

@@ -27,8 +27,8 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate.charts.traces import ReleaseTraces, is_rendered_hook, rendered_objects
 from kschedctl.reports.model import API_VERSION
 from kschedctl.simulation.session import Session
-from kschedctl.sources.charts import HelmAction, HelmRun, RenderedChart, RevisionRecord
-from kschedctl.sources.content import CHART_PREFIX
+from kschedctl.sources.files.content import CHART_PREFIX
+from kschedctl.sources.manifests.charts import HelmAction, HelmRun, RenderedChart, RevisionRecord
 
 _VERSION: Final = r"v?\d+\.\d+\.\d"
 _CREATED_NAMESPACE: Final = "# The namespace of --create-namespace"

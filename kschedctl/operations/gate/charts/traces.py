@@ -16,11 +16,11 @@ from kschedctl.objects.kinds import KIND_BY_TYPE, object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import IN_EVERY_NAMESPACE, HelmOwner, ObjectNames
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
 from kschedctl.operations.cluster import Cluster
 from kschedctl.products.deploy_tools import HELM, helm_owner
-from kschedctl.sources.charts import HelmRun
+from kschedctl.sources.manifests.charts import HelmRun
 
 _LISTED_TYPES: Final = (
     *(CronJob, DaemonSet, Deployment, StatefulSet),

@@ -18,8 +18,8 @@ from kschedctl.gitops.charts.package import ChartFiles, subcharts
 from kschedctl.gitops.charts.secrecy import is_scheduling_field
 from kschedctl.gitops.charts.values import UserValues, ValueChange, has_key, value_of
 from kschedctl.gitops.documents import SOURCE, Object, get
-from kschedctl.sources.line_map import FieldPath
-from kschedctl.sources.untyped_data import scalars_in
+from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.untyped_data import scalars_in
 
 _MAX_RENDERINGS: Final = 10
 """For one field."""

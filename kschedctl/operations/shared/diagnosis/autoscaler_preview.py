@@ -14,8 +14,8 @@ from kschedctl.operations.shared.inputs.inspectors import add_causes
 from kschedctl.operations.shared.inputs.prepared import checked_scale_up
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.simulate.build import group_cause
+from kschedctl.simulation.pods.tracked_pod import pod_count
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult
 

@@ -31,9 +31,9 @@ from kschedctl.diagnosis.causes.steps.context import as_unbound_pod
 from kschedctl.diagnosis.findings.checks.kinds import NOT_JUDGED
 from kschedctl.diagnosis.findings.unread_kinds import WAITING_CODES
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import Operation
+from kschedctl.objects.patches.json_patch import Operation
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.inspectors import add_causes
 from kschedctl.reports.blocked import DiagnosedReport
@@ -43,9 +43,9 @@ from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.build import filter_reasons, on_all_nodes
 from kschedctl.reports.simulate.pending_inspection import Inspector, cause_of_pod
 from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count, workload_reason
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.risks.disruption import Disruption, pending_first
 from kschedctl.whatif.simulate import SimulationResult

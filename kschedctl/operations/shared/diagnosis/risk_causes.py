@@ -21,12 +21,12 @@ from kschedctl.diagnosis.findings.checks.jobs import JOB_FAILS
 from kschedctl.diagnosis.findings.checks.volumes import multi_attach
 from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.objects.node import Node, is_unreachable
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.reporting.wording import Wording, describe_command
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.text.phrases import plural
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.inspectors import add_causes
 from kschedctl.products.placeholder_pods import is_placeholder
@@ -34,11 +34,11 @@ from kschedctl.reports.blocked_by import blocked_by_caveat, wording_of
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.reports.summaries import caveat_of
-from kschedctl.simulation.attachments import named_hosts, waiting_for_volumes
-from kschedctl.simulation.drain_requests import refused_write
+from kschedctl.simulation.eviction.drain_requests import refused_write
+from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count, workload_reason
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
+from kschedctl.simulation.volumes.attachments import named_hosts, waiting_for_volumes
 from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.contest import SharedShortage

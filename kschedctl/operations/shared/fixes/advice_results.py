@@ -9,9 +9,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.fix import Fix
-from kschedctl.objects.phrases import as_sentence, join_sentences, lower_first
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.wording import Wording
+from kschedctl.objects.text.phrases import as_sentence, join_sentences, lower_first
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot
 from kschedctl.reports.suggest.compat_keys import with_further_fixes

@@ -19,9 +19,9 @@ from kschedctl.diagnosis.advice.definitions import change_target
 from kschedctl.diagnosis.advice.question import NO_BETTER, FixOutcome
 from kschedctl.diagnosis.advice.sources.proposal_steps import step_of_proposal
 from kschedctl.diagnosis.causes.base import key_of_named
-from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import NamedObject
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.reporting.proposal import Proposal
+from kschedctl.objects.reporting.report_object import NamedObject
+from kschedctl.objects.reporting.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.advice_results import AdviceResult, AdviceResults, reason_of
 from kschedctl.operations.shared.fixes.labels import outcome_of_fix

@@ -28,14 +28,14 @@ from kschedctl.diagnosis.causes.steps.edits import ObjectCreation, Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.findings.checks.cluster_input import uncollected_claims
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.nodes.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.inspectors import newly_unschedulable_nodes
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
-from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome

@@ -12,7 +12,7 @@ from kschedctl.diagnosis.advice.question import FixOutcome
 from kschedctl.diagnosis.advice.search.proof import restated
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.build import fix_report

@@ -40,7 +40,7 @@ from kschedctl.operations.shared.inputs.prepared import head_of
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import ChainRoot
-from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.orders import Question

@@ -38,8 +38,8 @@ from kschedctl.diagnosis.causes.steps.step import Steps, changes_of
 from kschedctl.diagnosis.findings.checks.drains import DRAIN_BLOCKED_BY_PDB
 from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.errors import UsageError
-from kschedctl.objects.mismatch import Mismatch
-from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.reporting.mismatch import Mismatch
+from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.blocked_pods import blocked_at_end, with_autoscaler_step
 from kschedctl.operations.shared.fixes.labels import with_new_doubt
@@ -50,9 +50,9 @@ from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.reports.suggest.compat_keys import with_fixes, with_pod_fixes
-from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import AddNode, Change, DrainNodes, FailDomain, RemoveNode
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.orders import OrderComparison, Question

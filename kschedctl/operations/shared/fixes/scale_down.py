@@ -20,15 +20,15 @@ from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.objects.json_patch import add_op, remove_op, to_document
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.patches.json_patch import add_op, remove_op, to_document
+from kschedctl.objects.text.phrases import format_names
 from kschedctl.operations.shared.fixes.questions import definitions_of, fixes_among
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
 from kschedctl.reports.suggest.build import fix_report
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules

@@ -11,13 +11,13 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import plural
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.inspectors import newly_unschedulable_nodes
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Patch, Prioritize
 from kschedctl.whatif.changes.manifest_edits import manifest_edits, without_manifest_targets
 from kschedctl.whatif.changes.object_changes import DefinitionPatch, cluster_changes, manifest_index, with_patches

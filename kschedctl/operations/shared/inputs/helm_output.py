@@ -12,10 +12,10 @@ from kschedctl.errors import Place
 from kschedctl.objects.meta import TopLevel
 from kschedctl.operations.cluster import Cluster
 from kschedctl.products.deploy_tools import HELM_ACTION
-from kschedctl.sources.charts import RenderedChart
-from kschedctl.sources.content import RenderedManifests
+from kschedctl.sources.files.content import RenderedManifests
+from kschedctl.sources.manifests.charts import RenderedChart
 from kschedctl.sources.namespacing import DefaultNamespace
-from kschedctl.sources.provenance import SkippedObject
+from kschedctl.sources.parsing.provenance import SkippedObject
 from kschedctl.whatif.base_revision import with_unchanged_resources
 from kschedctl.whatif.manifests import load_manifests
 

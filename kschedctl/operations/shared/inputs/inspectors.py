@@ -21,10 +21,10 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.reports.simulate.pending_inspection import Inspection, Inspector
-from kschedctl.simulation.records import Record
+from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.recorded.records import Record
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
 
 _MAX_TRACED: Final = 50

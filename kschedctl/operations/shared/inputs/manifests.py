@@ -21,9 +21,9 @@ from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.simulation.session import admission_context
-from kschedctl.sources.charts import RenderedChart
-from kschedctl.sources.document import raise_all
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.manifests.charts import RenderedChart
+from kschedctl.sources.operators.embedded_template import embedded_template_path
+from kschedctl.sources.parsing.document import raise_all
 from kschedctl.whatif.evaluation.candidates import api_version_errors
 from kschedctl.whatif.manifests import load_manifests, with_referenced_templates
 

@@ -33,8 +33,8 @@ from kschedctl.diagnosis.findings.subjects import AppliedObjects, AppliedWorkloa
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -53,9 +53,9 @@ from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, Workload
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats, workload_summary
 from kschedctl.simulation.controllers.kueue import KueueController
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.pod_groups import waits_for_group
-from kschedctl.simulation.records import loaded_records
-from kschedctl.simulation.replacement import replacement_pod
+from kschedctl.simulation.pods.replacement import replacement_pod
+from kschedctl.simulation.recorded.records import loaded_records
+from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.candidates import (

@@ -21,8 +21,8 @@ from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.scale_up.build import with_scale_up
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.change_text import describe_change
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import with_patches

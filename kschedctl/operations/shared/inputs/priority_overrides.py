@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.operations.cluster import Cluster
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Prioritize
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
 from kschedctl.whatif.changes.targets import find_object, find_object_or_none

@@ -26,8 +26,8 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.kueue.build import cause_text, kueue_decision, without_workload
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.simulation.controllers.kueue import KueueController
-from kschedctl.simulation.queue_admission import RECORDED_WAIT, QueueAdmission, try_admission
 from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.simulation.workloads.queue_admission import RECORDED_WAIT, QueueAdmission, try_admission
 
 
 class WaitingWorkload(Struct, frozen=True):

@@ -9,8 +9,8 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.release import Release
 from kschedctl.errors import InputError
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.provenance import ManifestDocument
-from kschedctl.sources.repository import Repository
+from kschedctl.sources.manifests.repository import Repository
+from kschedctl.sources.parsing.provenance import ManifestDocument
 from kschedctl.whatif.ordered_bundles import is_in_bundle
 
 

@@ -16,7 +16,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.prepared import checked_scale_up
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.scale_up.build import with_scale_up
-from kschedctl.simulation.nodes import start_nodes
+from kschedctl.simulation.nodes.lifecycle import start_nodes
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome

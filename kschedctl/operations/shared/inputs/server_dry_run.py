@@ -28,13 +28,13 @@ from kschedctl.live.dry_run import Document, DryRunClient, Reply
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import DryRunPod, ManifestPodSpec, with_pod_spec, without_manifest
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.observer import Observer
-from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.sources.provenance import ManifestDocument
-from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.operators.embedded_template import embedded_template_path
+from kschedctl.sources.parsing.provenance import ManifestDocument
+from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.stored_forms.reduction import reduce_object
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.recreation import deleted_manifests
 from kschedctl.whatif.evaluation.candidates import template_pod

@@ -16,12 +16,12 @@ from kschedctl.diagnosis.causes.steps.suspect import SuspectField, Tokens, field
 from kschedctl.diagnosis.findings.checks.earlier_state import CHANGED, FAILED_TOO, UNEXPLAINED
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import pointer_tokens, split_pointer
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.patches.json_patch import pointer_tokens, split_pointer
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pod_requests import pod_requests
-from kschedctl.objects.report_object import Setting
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.pods.pod_requests import pod_requests
+from kschedctl.objects.reporting.report_object import Setting
+from kschedctl.objects.text.phrases import format_names
+from kschedctl.objects.text.units import format_quantity
 
 _WITH_PODS: Final = ("Pod", *(kind.__name__ for kind in WORKLOAD_TYPES))
 _MAX_FURTHER_FIELDS: Final = 5

@@ -16,10 +16,10 @@ from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.diagnosis.advice.trials import trial_options
 from kschedctl.diagnosis.causes.since.rewind import Rewound
 from kschedctl.diagnosis.findings.subjects import SettledCluster
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.operations.cluster import Cluster
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.apply import apply_object
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.workloads.apply import apply_object
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.search import affected_workloads

@@ -21,14 +21,14 @@ from kschedctl.diagnosis.causes.since.difference import StateDifference
 from kschedctl.diagnosis.causes.since.restorations import restoration_of
 from kschedctl.diagnosis.causes.since.rewind import Rewinder, Rewound
 from kschedctl.errors import KschedError
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.nodes.node_pools import node_pool
+from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.since.notes import NoCulprit, Outcome, notes_about
 from kschedctl.operations.shared.since.probes import Probe, SimulationProbe
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
-from kschedctl.sources.input_time import input_time
+from kschedctl.sources.snapshots.input_time import input_time
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationSpec
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.autoscaling.results import AutoscalerName
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.disruption_budgets import PdbState
+from kschedctl.simulation.eviction.disruption_budgets import PdbState
 
 NOT_SIMULATED: Final = "the pods of some nodes were not simulated elsewhere; check those with kschedctl drain"
 

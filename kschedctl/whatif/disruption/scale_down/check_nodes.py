@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator

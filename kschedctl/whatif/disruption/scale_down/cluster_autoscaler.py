@@ -32,17 +32,17 @@ from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVI
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node_group_members import pool_of_group
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.nodes.node_group_members import pool_of_group
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.units import amount_phrase, format_resource_amount
+from kschedctl.objects.text.phrases import plural
+from kschedctl.objects.text.units import amount_phrase, format_resource_amount
 from kschedctl.products.sidecar_injectors import injector_of
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler, trial_cluster
 from kschedctl.simulation.controllers.node_autoscalers import unschedulable_pods
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.node_edits import with_taint
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.nodes.node_edits import with_taint
 from kschedctl.simulation.session import as_unbound
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, Removal, ScaleDownBlocker, pdb_blockers
 
 _CONTROLLERS: Final[Mapping[str, type[TopLevel]]] = {

@@ -16,15 +16,15 @@ from kschedctl.control_plane.workloads.controllers import is_static_pod
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.karpenter import DISRUPTED_TAINT, DO_NOT_DISRUPT, NodePool, NodePoolBudget
-from kschedctl.objects.karpenter_labels import INITIALIZED, NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.nodes.karpenter_labels import INITIALIZED, NODE_POOL
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.tolerations import tolerates
+from kschedctl.objects.pods.tolerations import tolerates
+from kschedctl.objects.text.phrases import plural
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 from kschedctl.products.add_on_versions import CHEAP_NODE_IS_EMPTY, KARPENTER
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, is_healthy
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, Removal, ScaleDownBlocker, pdb_blockers
 from kschedctl.whatif.disruption.scale_down.karpenter_removal import KarpenterRemovals
 

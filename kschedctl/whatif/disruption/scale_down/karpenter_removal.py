@@ -24,12 +24,12 @@ from kschedctl.control_plane.autoscaling.karpenter.pins import Pin, PinKind
 from kschedctl.control_plane.autoscaling.karpenter.pod_batch import is_provisionable, uses_dra
 from kschedctl.control_plane.autoscaling.karpenter.provisioner import Provisioner
 from kschedctl.objects.karpenter import UNREAD_SETTING, NodePool
-from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, NODE_POOL
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.karpenter_labels import CAPACITY_TYPE, NODE_POOL
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.karpenter import KarpenterInputs, node_class_types
 from kschedctl.simulation.controllers.node_autoscalers import unschedulable_pods
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, Removal, ScaleDownBlocker
 
 _NO_PRICES: Final = "instance prices are unknown; pass a catalogue with prices as --instance-types"

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.simulation.records import Record, loaded_records
+from kschedctl.simulation.recorded.records import Record, loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, NodeScaleDown
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes

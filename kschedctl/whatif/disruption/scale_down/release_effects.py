@@ -15,13 +15,13 @@ from kschedctl.control_plane.scheduler.framework.configuration.duration import p
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, Ec2NodeClass, NodeClaim, NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL, is_well_known
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.objects.nodes.karpenter_labels import NODE_POOL, is_well_known
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.disruption.scale_down.blockers import NOT_SIMULATED, BlockerCode, NodeScaleDown
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_state, state_after
 from kschedctl.whatif.disruption.scale_down.karpenter import KarpenterRules

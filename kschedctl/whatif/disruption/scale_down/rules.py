@@ -17,9 +17,9 @@ from kschedctl.objects.cluster_autoscaler import SAFE_TO_EVICT, SCALE_DOWN_DISAB
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, NodePool
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.node_drainer import DrainAction, drain_action
-from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.disruption.scale_down.blockers import (
     NOT_SIMULATED,
     BlockerCode,

@@ -6,7 +6,7 @@ import math
 from itertools import cycle
 from typing import Final
 
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.reports.layout.charts import Curve, CurveChart
 from kschedctl.writers.html.elements import Markup, element, stretched_svg
 from kschedctl.writers.html.figures.axes import plot, ticks

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.text.phrases import plural
 from kschedctl.reports.layout.charts import NodeGrid, NodeGroup
 from kschedctl.writers.headings import sentence_case
 from kschedctl.writers.html.elements import Markup, element

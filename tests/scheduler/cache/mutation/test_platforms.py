@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.control_plane.scheduler.cache.mutation.platform_admission import detect_platform
-from kschedctl.sources.snapshot import API_VERSION, KIND
+from kschedctl.sources.snapshots.snapshot import API_VERSION, KIND
 from tests.support.cli import NoAnswerError
 from tests.support.mutated_workloads import (
     AKS,

@@ -14,7 +14,7 @@ from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.meta import ObjectMeta, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus, Taint
-from kschedctl.objects.pod_requests import PODS, container_totals, parse_quantities
+from kschedctl.objects.pods.pod_requests import PODS, container_totals, parse_quantities
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.objects.selectors import lenient_node_terms, required_node_affinity
 from kschedctl.objects.well_known import HOSTNAME

@@ -26,7 +26,7 @@ from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import QuantityError, parse_quantity
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.text.units import format_quantity
 from kschedctl.products.platforms import FARGATE_SCHEDULER
 from kschedctl.products.sidecar_injectors import INJECTORS, Injector
 

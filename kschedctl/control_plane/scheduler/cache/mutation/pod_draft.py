@@ -11,9 +11,9 @@ from kschedctl.control_plane.admission.admitted_pod import MutationNote
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import RawQuantity
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import CPU, HUGEPAGES_PREFIX, MEMORY, is_extended_resource
+from kschedctl.objects.pods.pod_requests import CPU, HUGEPAGES_PREFIX, MEMORY, is_extended_resource
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.units import format_quantity
+from kschedctl.objects.text.units import format_quantity
 
 
 class PodDraft(Struct):

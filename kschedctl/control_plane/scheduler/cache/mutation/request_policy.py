@@ -13,7 +13,7 @@ from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import CPU, MEMORY, parse_quantities
+from kschedctl.objects.pods.pod_requests import CPU, MEMORY, parse_quantities
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.products.platforms import AKS, AUTOPILOT_ANNOTATION, GKE, Platform

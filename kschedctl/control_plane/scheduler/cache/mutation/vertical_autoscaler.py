@@ -17,7 +17,7 @@ from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
 from kschedctl.objects.meta import RawQuantity
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import CPU, MEMORY, to_resource_units
+from kschedctl.objects.pods.pod_requests import CPU, MEMORY, to_resource_units
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.workload_autoscalers import (
     VerticalPodAutoscaler,

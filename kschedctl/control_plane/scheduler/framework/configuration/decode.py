@@ -21,7 +21,7 @@ from kschedctl.control_plane.scheduler.framework.configuration.types import (
 )
 from kschedctl.control_plane.scheduler.framework.versions import Version, VersionBehavior
 from kschedctl.errors import ConfigurationError
-from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.go.semantics import quote
 
 S = TypeVar("S", bound=msgspec.Struct)
 ArgsTypes = Mapping[str, type[PluginArgs]]

@@ -6,7 +6,7 @@ import re
 from decimal import Decimal
 from typing import Final
 
-from kschedctl.objects.go_semantics import INT64_MAX, quote
+from kschedctl.objects.go.semantics import INT64_MAX, quote
 
 _NANOSECONDS_PER_UNIT: Final = {
     "ns": 1,

@@ -38,7 +38,7 @@ from kschedctl.control_plane.scheduler.framework.extension_points import Extensi
 from kschedctl.control_plane.scheduler.framework.registry import Registry
 from kschedctl.control_plane.scheduler.framework.versions import FeatureGates, Version
 from kschedctl.errors import ConfigurationError
-from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.go.semantics import quote
 from kschedctl.objects.selectors import aggregate_errors
 
 _FALLBACK_PLUGINS: Final = {ExtensionPoint.QUEUE_SORT: "PrioritySort", ExtensionPoint.BIND: "DefaultBinder"}

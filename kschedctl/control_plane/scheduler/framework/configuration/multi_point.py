@@ -10,7 +10,7 @@ from kschedctl.control_plane.scheduler.framework.configuration.types import Plug
 from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint, PointsByPlugin
 from kschedctl.control_plane.scheduler.framework.versions import VersionBehavior
 from kschedctl.errors import ConfigurationError
-from kschedctl.objects.go_semantics import INT64_MAX, quote, wrap_int64
+from kschedctl.objects.go.semantics import INT64_MAX, quote, wrap_int64
 
 _P = ExtensionPoint
 

@@ -14,9 +14,9 @@ from kschedctl.control_plane.scheduler.framework.configuration.profile import Pr
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import AksScheduler, OpenShiftScheduler
 from kschedctl.products.platforms import AKS, FARGATE_SCHEDULER, GKE_BIN_PACKING, OPENSHIFT, Platform
-from kschedctl.sources.auxiliary_objects import embedded_configuration
-from kschedctl.sources.content import Input
-from kschedctl.sources.document import Document, read_documents
+from kschedctl.sources.files.content import Input
+from kschedctl.sources.parsing.document import Document, read_documents
+from kschedctl.sources.validation.auxiliary_objects import embedded_configuration
 
 _FIT_PLUGIN: Final = "NodeResourcesFit"
 _TYPE_META: Final = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}

@@ -32,7 +32,7 @@ from kschedctl.control_plane.scheduler.framework.configuration.types import (
 )
 from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.control_plane.scheduler.framework.versions import FeatureGates
-from kschedctl.objects.pod_requests import is_extended_resource
+from kschedctl.objects.pods.pod_requests import is_extended_resource
 
 _REMOVED_PLUGINS: Final = frozenset({"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"})
 _REMOVED_PLUGIN_ERROR: Final = f'was invalid in version "v1" (KubeSchedulerConfiguration is version "{API_VERSION}")'

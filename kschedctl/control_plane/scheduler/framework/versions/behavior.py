@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from kschedctl.control_plane.admission.feature_gates import ValidationVersionRules
 from kschedctl.control_plane.scheduler.dra.version_rules import DeviceRules
-from kschedctl.objects.pod_requests import ResizeRules
+from kschedctl.objects.pods.pod_requests import ResizeRules
 
 
 class ImageVolumes(Enum):

@@ -17,7 +17,7 @@ from kschedctl.control_plane.scheduler.framework.versions.default_plugin import 
 from kschedctl.control_plane.scheduler.framework.versions.gate_spec import LOCKED, OFF_ALPHA, OFF_BETA, ON_BETA
 from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.control_plane.scheduler.framework.versions.version import PatchRelease
-from kschedctl.objects.upstream_bug import UpstreamBug
+from kschedctl.objects.reporting.upstream_bug import UpstreamBug
 
 
 def _update_default_plugins(previous_plugins: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:

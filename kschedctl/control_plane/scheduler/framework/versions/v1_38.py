@@ -15,7 +15,7 @@ from kschedctl.control_plane.scheduler.framework.versions.gate_spec import (
     ON_GA,
 )
 from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
-from kschedctl.objects.pod_requests import ResizeRules
+from kschedctl.objects.pods.pod_requests import ResizeRules
 
 _PREEMPTION_PLUGIN: Final = DefaultPlugin("DefaultPreemption", reserve_gate="GenericWorkload")
 

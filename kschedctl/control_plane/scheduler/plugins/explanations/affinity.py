@@ -25,7 +25,7 @@ from kschedctl.control_plane.scheduler.plugins.affinity_namespaces import TermNa
 from kschedctl.control_plane.scheduler.plugins.existing_affinity_terms import MatchingExistingTerms, TermType
 from kschedctl.control_plane.scheduler.plugins.explanations.formatting import pod_text, selector_text, term_text
 from kschedctl.control_plane.scheduler.plugins.explanations.single_row import select_row
-from kschedctl.objects.phrases import format_names, same_domain_phrase
+from kschedctl.objects.text.phrases import format_names, same_domain_phrase
 from kschedctl.objects.well_known import HOSTNAME
 
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
-from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.go.semantics import parse_int
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.selectors import COMPARISON_OPERATORS, Requirement, lenient_node_terms, required_node_affinity

@@ -25,7 +25,7 @@ from kschedctl.control_plane.scheduler.plugins.spread_counts import (
     SpreadRowCounts,
     SpreadScoreState,
 )
-from kschedctl.objects.phrases import format_names, join_with_remainder, plural
+from kschedctl.objects.text.phrases import format_names, join_with_remainder, plural
 from kschedctl.objects.well_known import DOMAIN_NOUNS, HOSTNAME
 
 _MAX_NAMED_DOMAINS = 2

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.pods.tolerations import is_tolerated
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 
 _OPERATOR_WORDS = {"Lt": "below ", "Gt": "above "}

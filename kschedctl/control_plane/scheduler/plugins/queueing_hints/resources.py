@@ -11,7 +11,7 @@ from kschedctl.control_plane.scheduler.dra.device_classes import IMPLICIT_PREFIX
 from kschedctl.control_plane.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 from kschedctl.control_plane.scheduler.plugins.dra_extended_resources import DeviceBackedResources
 from kschedctl.objects.dra import DeviceClass
-from kschedctl.objects.pod_requests import CPU, EPHEMERAL_STORAGE, MEMORY, pod_requests
+from kschedctl.objects.pods.pod_requests import CPU, EPHEMERAL_STORAGE, MEMORY, pod_requests
 
 
 class ResourceHints:

@@ -36,7 +36,7 @@ from kschedctl.control_plane.scheduler.framework.configuration.legacy.translatio
 from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint, PointsByPlugin
 from kschedctl.control_plane.scheduler.framework.versions import DefaultPlugin
 from kschedctl.errors import ConfigurationError
-from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.go.semantics import quote
 
 _SPREAD_PLUGIN: Final = "PodTopologySpread"
 FIT_PLUGIN: Final = "NodeResourcesFit"

@@ -1,0 +1,1 @@
+"""What stands in for the fields that a snapshot does not store."""

@@ -1,0 +1,1 @@
+"""Go's arithmetic, formatting, sorting and regular expressions, where Python's differ."""

@@ -1,0 +1,1 @@
+"""What a node's labels, taints and status say about it."""

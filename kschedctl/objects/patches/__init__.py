@@ -1,0 +1,1 @@
+"""The kinds of patch that kubectl sends, and the paths of fields."""

@@ -1,0 +1,1 @@
+"""What a pod's spec asks for and tolerates."""

@@ -1,0 +1,1 @@
+"""Counts, amounts and names as people read them."""

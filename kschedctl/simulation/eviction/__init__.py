@@ -1,0 +1,1 @@
+"""What the Eviction API and admission say to a drain."""

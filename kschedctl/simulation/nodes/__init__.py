@@ -1,0 +1,1 @@
+"""Add, edit and remove nodes, with the agents that run on them."""

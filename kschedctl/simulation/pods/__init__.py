@@ -1,0 +1,1 @@
+"""The life of one pod: its record, its start, its removal and its replacement."""

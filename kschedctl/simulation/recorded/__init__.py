@@ -1,0 +1,1 @@
+"""What the input has recorded about its objects, and which of that still holds."""

@@ -1,0 +1,1 @@
+"""Evaluate one pod, or its group, outside a simulation."""

@@ -1,0 +1,1 @@
+"""Apply, scale and queue workloads, and create their pods."""

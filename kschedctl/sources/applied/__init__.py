@@ -1,0 +1,1 @@
+"""What a live object says about the tools that have applied it."""

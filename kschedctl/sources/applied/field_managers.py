@@ -1,0 +1,112 @@
+"""Reduce `metadata.managedFields` to what decides the next apply of an object.
+
+That is the deploy tool, its kind of apply, and the fields that other managers own. Such a field may be an environment
+variable, so neither its path nor its value is kept, only a short digest of each. A manifest's fields get the same
+digests, which shows whether it sets one of them to another value.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from kschedctl.objects.digests.template_digest import normalized
+from kschedctl.objects.meta import FieldOwnership
+from kschedctl.products.appliers import APPLIERS, Applier
+
+KeyedPath = tuple[str | Mapping[str, Any], ...]
+"""A field path in which a list entry is named by its keys, such as `{"name": "app"}`, and not by its position."""
+
+_Entry = Mapping[str, Any]
+QUANTITY_MAPS: Final = ("requests", "limits", "hard", "overhead", "capacity")
+
+
+def path_digest(path: KeyedPath) -> str:
+    """Return the digest that stands for a field."""
+    return _digest(path)[:8]
+
+
+def value_digest(path: KeyedPath, value: object) -> str:
+    """Return the digest of a field's value. It has only 16 bits, so that it fits many values of a secret."""
+    is_quantity = len(path) > 1 and path[-2] in QUANTITY_MAPS
+    return _digest([path, normalized(value, "quantity" if is_quantity else str(path[-1]))])[:4]
+
+
+def _digest(data: object) -> str:
+    from hashlib import sha256  # slow to import, and a new object has no managers
+
+    return sha256(json.dumps(data, sort_keys=True, default=str).encode()).hexdigest()
+
+
+def ownership_of(document: Mapping[str, Any]) -> FieldOwnership | None:
+    """Return the deploy tool of a stored object and the fields that it can conflict with, if that tool is known."""
+    applier = _applier_of(_entries_of(document))
+    if applier is None:
+        return None
+    own_entries, other_entries = tool_entries(document)
+    # kubectl's first server-side apply removes its client-side entry, so of two in one second, that one is the later.
+    latest = max(own_entries, key=lambda entry: (entry.get("time") or "", entry["manager"] != applier.manager))
+    others = _digests_by_manager(document, other_entries) if applier.force_flag else {}
+    return FieldOwnership(manager=applier.manager, server_side=latest.get("operation") == "Apply", others=others)
+
+
+def tool_entries(document: Mapping[str, Any]) -> tuple[list[_Entry], list[_Entry]]:
+    """Split `managedFields` into the deploy tool's entries and the others. Without a known tool, both are empty."""
+    entries = _entries_of(document)
+    if (applier := _applier_of(entries)) is None:
+        return [], []
+    own_entries = [entry for entry in entries if _is_written_by(applier, entry)]
+    own_entries = own_entries or [entry for entry in entries if entry.get("manager") == applier.creation_manager]
+    return own_entries, [entry for entry in entries if entry not in own_entries]
+
+
+def _entries_of(document: Mapping[str, Any]) -> list[_Entry]:
+    """Leave out kubectl's entry for its own annotation, and those for the status. No manifest sets either."""
+    entries = document["metadata"].get("managedFields") or []
+    return [
+        entry
+        for entry in entries
+        if entry.get("subresource") != "status" and entry.get("manager") != "kubectl-last-applied"
+    ]
+
+
+def _applier_of(entries: Sequence[_Entry]) -> Applier | None:
+    for applier in APPLIERS:
+        if any(_is_written_by(applier, entry) for entry in entries):
+            return applier
+    managers = {entry.get("manager") for entry in entries} - {""}
+    return next((applier for applier in APPLIERS if applier.creation_manager in managers), None)
+
+
+def _is_written_by(applier: Applier, entry: _Entry) -> bool:
+    """Return whether an entry records an apply. `kubectl scale` has the same manager, but writes a subresource."""
+    is_update = entry.get("operation") != "Apply"
+    manager = applier.client_side_manager if is_update and applier.client_side_manager else applier.manager
+    return entry.get("manager") == manager and not entry.get("subresource")
+
+
+def _digests_by_manager(document: Mapping[str, Any], entries: Sequence[_Entry]) -> dict[str, dict[str, str]]:
+    digests: dict[str, dict[str, str]] = {}
+    for entry in entries:
+        for path, value in _owned_values(entry.get("fieldsV1") or {}, document, ()):
+            manager = str(entry.get("manager") or "unknown")
+            digests.setdefault(manager, {})[path_digest(path)] = value_digest(path, value)
+    return digests
+
+
+def _owned_values(fields: object, value: Any, path: KeyedPath) -> Iterator[tuple[KeyedPath, object]]:
+    """Yield the leaves of a `fieldsV1` tree, where `f:` names a field and `k:` the keys of a list entry."""
+    if not isinstance(fields, dict):
+        return
+    # The owner of an empty map does not own the entries that others add to it.
+    if not fields and path and value != {}:
+        yield path, value
+    for name, children in fields.items():
+        prefix, _, text = str(name).partition(":")
+        if prefix == "f" and isinstance(value, Mapping) and text in value:
+            yield from _owned_values(children, value[text], (*path, text))
+        elif prefix == "k" and isinstance(value, list) and isinstance(keys := json.loads(text), dict):
+            for item in value:
+                if isinstance(item, dict) and keys.items() <= item.items():
+                    yield from _owned_values(children, item, (*path, keys))

@@ -1,0 +1,65 @@
+"""Attach to a live object what its `managedFields` and its last-applied configuration say about the next apply."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec.structs import replace
+
+from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
+from kschedctl.objects.meta import FieldOwnership, TopLevel
+from kschedctl.products.appliers import KUBECTL
+from kschedctl.sources.applied.applied_fields import field_digest, foreign_fields, mergeable_fields, unapplied_fields
+from kschedctl.sources.applied.field_managers import ownership_of, tool_entries
+from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
+from kschedctl.sources.parsing.untyped_data import mapping_at
+
+
+def summarize_ownership(obj: TopLevel, source: Mapping[str, Any]) -> FieldOwnership | None:
+    """Return who has set the fields of a live object, or None if it shows no deploy tool that is known.
+
+    Raises:
+        AttributeError, KeyError, TypeError, ValueError: The source is malformed.
+    """
+    document = {**source, "apiVersion": source.get("apiVersion") or KIND_BY_TYPE[type(obj)].api_versions[0]}
+    ownership = ownership_of(document)
+    last_applied = _last_applied(obj, document["apiVersion"])
+    if ownership is None and last_applied is None:
+        return None
+    ownership = ownership or FieldOwnership(manager=_annotator(document))
+    fields = mergeable_fields(type(obj), document)
+    own_entries, other_entries = tool_entries(document)
+    if last_applied is not None:
+        ownership = replace(ownership, unapplied=unapplied_fields(fields, last_applied))
+    elif own_entries and all(entry["manager"] == KUBECTL.creation_manager for entry in own_entries):
+        ownership = replace(ownership, unapplied=(field_digest(()),))
+    if own_entries and all(_has_same_fields(entry.get("apiVersion"), document["apiVersion"]) for entry in own_entries):
+        is_built_in = is_upstream_group(document["apiVersion"])
+        foreign = foreign_fields(fields, own_entries, other_entries, is_built_in=is_built_in)
+        ownership = replace(ownership, foreign=foreign)
+    return ownership
+
+
+def _last_applied(obj: TopLevel, api_version: str) -> Mapping[str, Any] | None:
+    try:
+        manifest = json.loads(obj.metadata.annotations.get(LAST_APPLIED) or "null")
+    except ValueError:  # anyone can write an annotation, and `managedFields` may still be of use
+        return None
+    if not isinstance(manifest, dict) or not _has_same_fields(manifest.get("apiVersion"), api_version):
+        return None
+    return manifest | {"apiVersion": api_version}
+
+
+def _annotator(document: Mapping[str, Any]) -> str:
+    """Return the unknown program that writes the last-applied configuration, if `managedFields` show one."""
+    for entry in document["metadata"].get("managedFields") or ():
+        if f"f:{LAST_APPLIED}" in mapping_at(entry, "fieldsV1", "f:metadata", "f:annotations"):
+            return str(entry.get("manager") or "")
+    return ""
+
+
+def _has_same_fields(written_version: object, read_version: str) -> bool:
+    """Another version of the API may name the same field differently."""
+    return written_version in (None, read_version)

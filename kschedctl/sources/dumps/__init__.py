@@ -1,0 +1,1 @@
+"""Read what kubectl and other tools save of a cluster."""

@@ -1,0 +1,1 @@
+"""Read and write the bytes of files and archives, safely."""

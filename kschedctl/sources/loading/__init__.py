@@ -1,0 +1,1 @@
+"""Collect the objects of all inputs. `load` is the entry point."""

@@ -1,0 +1,1 @@
+"""Where a manifest comes from, and how its file is written."""

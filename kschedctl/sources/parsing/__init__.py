@@ -1,0 +1,1 @@
+"""Turn text into documents and typed values, and locate their fields."""

@@ -1,0 +1,160 @@
+"""Split and parse YAML documents as kubectl does."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import yaml
+from yaml import MarkedYAMLError, YAMLError
+from yaml.events import DocumentStartEvent, Event
+from yaml.reader import ReaderError
+
+from kschedctl.sources.files.content import Buffer, find_utf8_error
+from kschedctl.sources.parsing.json import count_lines
+from kschedctl.sources.parsing.untyped_data import TOO_DEEP_MESSAGE
+from kschedctl.sources.parsing.yaml_builder import (
+    FatalYamlError,
+    ScalarCaches,
+    YamlBuilder,
+    YamlDocument,
+    YamlProblem,
+)
+
+# A comment also ends at YAML's other line breaks: CR, NEL, LS and PS.
+_COMMENT = rb"(?:#(?:[^\r\n\xc2\xe2]++|\xc2(?!\x85)|\xe2(?!\x80[\xa8\xa9]))*+)?"
+# The dashes come before the test for the start of a line, because searching for a literal is much faster.
+_SEPARATOR = re.compile(rb"---(?<![^\n]---)[ \t]*%b\r?(?:\n|\Z)" % _COMMENT)
+# Possessive quantifiers avoid backtracking state, which would cost many bytes per line.
+_BLANK = re.compile(rb"(?:\xef\xbb\xbf)?(?:[ \t]*+%b\r?(?:\n|\Z))*+" % _COMMENT)
+_OUTPUT_START = re.compile(rb"^(?=(?:\xef\xbb\xbf)?(?:apiVersion:|\{))", re.MULTILINE)
+_DIRECTIVE = re.compile(rb"^%", re.MULTILINE)
+_TAB_INDENT = re.compile(rb"[ ]*\t")
+
+
+def read_yaml(yaml_bytes: bytes) -> Iterator[YamlDocument]:
+    """Yield the documents in a YAML stream, skipping blank and comment-only ones.
+
+    An invalid document does not hide later ones because, like kubectl, this splits the text at the
+    `---` lines first.
+    """
+    scalar_caches = ScalarCaches()
+    for start_offset, end_offset, first_line in split_parts(yaml_bytes):
+        yield from read_part(yaml_bytes[start_offset:end_offset], first_line, scalar_caches)
+
+
+def read_part(document_bytes: bytes, first_line: int, scalar_caches: ScalarCaches) -> list[YamlDocument]:
+    """Return the documents between two separators."""
+    documents = list(_parse_documents(document_bytes, first_line, scalar_caches))
+    if any(document.problems for document in documents):
+        return _appended_outputs(document_bytes, first_line, scalar_caches) or documents
+    return documents
+
+
+def _appended_outputs(document_bytes: bytes, line: int, scalar_caches: ScalarCaches) -> list[YamlDocument]:
+    """Split `kubectl get` outputs that were appended without `---`; return nothing for any other text.
+
+    In a handwritten manifest a missing separator stays an error, because kubectl would apply only the last object.
+    """
+    output_chunks = _OUTPUT_START.split(document_bytes)
+    if sum(not _BLANK.fullmatch(output_chunk) for output_chunk in output_chunks) < 2:
+        return []
+    documents = []
+    for output_chunk in output_chunks:
+        for document in _parse_documents(output_chunk, line, scalar_caches):
+            if document.problems or not _is_kubectl_output(document.data):
+                return []
+            documents.append(document)
+        line += output_chunk.count(b"\n")
+    return documents
+
+
+def _is_kubectl_output(document_data: Any) -> bool:
+    match document_data:
+        case {"items": _} | {"metadata": {"resourceVersion": _} | {"uid": _}}:
+            return True
+    return False
+
+
+def events(yaml_bytes: bytes) -> Iterator[Event]:
+    """Yield the parse events of a YAML text."""
+    parser = _parser(yaml_bytes)
+    while (event := parser.get_event()) is not None:
+        yield event
+
+
+def _parser(yaml_bytes: bytes) -> Any:
+    """Return libyaml's event parser, or the pure Python one if PyYAML was built without libyaml."""
+    return yaml.CSafeLoader(yaml_bytes) if yaml.__with_libyaml__ else yaml.SafeLoader(yaml_bytes)
+
+
+def split_parts(yaml_bytes: Buffer) -> Iterator[tuple[int, int, int]]:
+    """Cut at the separators that kubectl knows; yield the start, end and first line of each nonblank part."""
+    if _DIRECTIVE.search(yaml_bytes, 0, 4096):  # a directive belongs to the document after the next separator
+        yield 0, len(yaml_bytes), 1
+        return
+    start_offset = 0
+    line = 1
+    for separator_match in _SEPARATOR.finditer(yaml_bytes):
+        line_count = count_lines(yaml_bytes, start_offset, separator_match.start())
+        if not _BLANK.fullmatch(yaml_bytes, start_offset, separator_match.start()):
+            yield start_offset, separator_match.start(), line
+        start_offset = separator_match.end()
+        line = line + line_count + 1
+    if not _BLANK.fullmatch(yaml_bytes, start_offset):
+        yield start_offset, len(yaml_bytes), line
+
+
+def _parse_documents(document_bytes: bytes, first_line: int, scalar_caches: ScalarCaches) -> Iterator[YamlDocument]:
+    """Yield the documents in a part. There is only one unless `...` or `--- text` splits the part."""
+    try:
+        parser = _parser(document_bytes)
+        document_number = -1
+        while (event := parser.get_event()) is not None:
+            if event.__class__ is not DocumentStartEvent:
+                continue
+            document_number += 1
+            line = first_line + parser.peek_event().start_mark.line
+            document = YamlDocument(document_bytes, first_line, line, document_number)
+            try:
+                document.data = YamlBuilder(parser.get_event, scalar_caches, document).build()
+            except FatalYamlError as fatal_error:
+                document.problems.append(YamlProblem(fatal_error.line, fatal_error.message))
+                yield document
+                return
+            if document.data is not None or document.problems:
+                yield document
+    except YAMLError as error:
+        problem = _syntax_problem(error, document_bytes, first_line)
+        yield YamlDocument(document_bytes, first_line, first_line, problems=[problem])
+
+
+def _syntax_problem(error: YAMLError, document_bytes: bytes, first_line: int) -> YamlProblem:
+    """Describe a parser error in one line, naming tab indentation if that is the cause."""
+    if isinstance(error, ReaderError):
+        offset, message = find_utf8_error(document_bytes) or (int(error.position), f"not YAML: {error.reason}")
+        return YamlProblem(first_line + document_bytes.count(b"\n", 0, offset), message)
+    if not isinstance(error, MarkedYAMLError) or error.problem_mark is None:
+        return YamlProblem(first_line, f"not YAML: {error}")
+    offset = error.problem_mark.line
+    if _TAB_INDENT.match(document_bytes, _start_of_line(document_bytes, offset)):
+        return YamlProblem(first_line + offset, "a tab indents this line; YAML allows spaces only")
+    if "nesting depth" in str(error.problem):
+        return YamlProblem(first_line + offset, TOO_DEEP_MESSAGE)
+    context = f"{error.context}: " if error.context else ""
+    context_line = error.context_mark.line if error.context_mark is not None else offset
+    starts_earlier = context_line < offset and "block" not in context
+    start_line_hint = f" (it starts on line {first_line + context_line})" if starts_earlier else ""
+    return YamlProblem(first_line + offset, f"not YAML: {context}{error.problem}{start_line_hint}")
+
+
+def _start_of_line(yaml_bytes: bytes, line: int) -> int:
+    """Return the offset of a zero-based line, or the end of the text if it has fewer lines."""
+    position = 0
+    for _ in range(line):
+        end_offset = yaml_bytes.find(b"\n", position)
+        if end_offset < 0:
+            return len(yaml_bytes)
+        position = end_offset + 1
+    return position

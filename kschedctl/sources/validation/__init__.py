@@ -1,0 +1,1 @@
+"""Validate objects as they are read, and convert those of older API versions."""
