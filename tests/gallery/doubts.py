@@ -130,7 +130,9 @@ def zonal_upgrade():
 
 
 def endless_preemption():
-    recorded = json.loads(gzip.decompress((ROOT / "tests/kueue/endless-preemption.json.gz").read_bytes()))
+    recorded = json.loads(
+        gzip.decompress((ROOT / "tests/packages/control_plane/kueue/endless-preemption.json.gz").read_bytes())
+    )
     objects = recorded.get("scenario", recorded)["objects"]
     jobs = [obj for obj in objects if obj["kind"] == "Job"]
     return ask("simulate --orders 1", jobs, [obj for obj in objects if obj not in jobs], [s.node("a1", cpu=64000)])

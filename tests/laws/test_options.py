@@ -1,6 +1,6 @@
 """An accepted option has its effect in every form of a command, or the command says that it has none.
 
-`tests/commands/test_option_effects.py` tries every option once for each command.
+`tests/packages/commands/test_option_effects.py` tries every option once for each command.
 """
 
 import pytest

@@ -65,7 +65,15 @@ def test_quick_part_names_what_it_leaves_out(ci_run):
 
 @pytest.mark.parametrize(
     "failing",
-    ["ruff?check", "ruff?format*", "lint-imports*", "mypy*", "e2e*", "pytest*[!=]tests/cel*", "pytest*--ignore*"],
+    [
+        "ruff?check",
+        "ruff?format*",
+        "lint-imports*",
+        "mypy*",
+        "e2e*",
+        "pytest*[!=]tests/packages/cel*",
+        "pytest*--ignore*",
+    ],
 )
 def test_any_failure_fails_the_run_but_does_not_end_it(ci_run, failing):
     result, calls = ci_run(failing=failing)

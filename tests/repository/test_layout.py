@@ -10,14 +10,14 @@ from grimp import build_graph
 
 ROOT = Path(__file__).parents[2]
 TESTS = ROOT / "tests"
-SUITES = {"accuracy", "benchmarks", "e2e", "fuzz", "gallery", "laws", "mutation", "repository"}
+SUITES = {"accuracy", "benchmarks", "compat", "e2e", "fuzz", "gallery", "laws", "mutation", "repository"}
 """Folders whose tests belong to no single package."""
 
 FILES = sorted(
     path.relative_to(TESTS) for path in TESTS.rglob("*.py") if {"releases", "node_modules"}.isdisjoint(path.parts)
 )
 TEST_FILES = [path for path in FILES if path.name.startswith("test_")]
-PACKAGES = {path.parent.name.lstrip("_"): path.parent for path in ROOT.glob("kschedctl/*/__init__.py")}
+PACKAGES = {path.parent.name: path.parent for path in ROOT.glob("kschedctl/*/__init__.py")}
 PACKAGES["commands"] = ROOT / "commands"
 
 
@@ -31,9 +31,11 @@ def imports():
 
 
 def mirrors_source(path):
-    if len(path.parts) == 1:
+    if path.parts[0] != "packages":
+        return False
+    if len(path.parts) == 2:
         return (ROOT / "kschedctl" / path.name.removeprefix("test_")).exists()
-    package, *subpackages = path.parent.parts
+    package, *subpackages = path.parent.parts[1:]
     return package in PACKAGES and PACKAGES[package].joinpath(*subpackages, "__init__.py").exists()
 
 
@@ -44,7 +46,7 @@ def has_relative_import(source):
 
 
 def test_every_package_has_tests():
-    assert set(PACKAGES) - {path.parts[0] for path in TEST_FILES} == set()
+    assert set(PACKAGES) - {path.parts[1] for path in TEST_FILES if mirrors_source(path)} == set()
 
 
 def test_every_test_module_belongs_to_a_package_or_a_suite():

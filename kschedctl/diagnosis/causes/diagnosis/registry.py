@@ -2,7 +2,7 @@
 
 A new cause needs one entry in `DETECTORS`. For example, `jobs.job_deadlock` returns a cause if two jobs each hold
 resources that the other waits for, and None for any other pod. Each detector needs a harmless twin in
-tests/causes/test_harmless_twins.py, which has its pattern without its fault.
+tests/packages/diagnosis/causes/test_harmless_twins.py, which has its pattern without its fault.
 
 The tables are used in this order:
 

@@ -1,0 +1,1 @@
+"""Tests by package. The folders mirror those of the source."""
