@@ -32,7 +32,7 @@ _REPLICA_FIELDS = attrgetter("workload", "origin", "follows_rollout", "pod.metad
 
 
 class Informer:
-    """Applies the watch events of a world to a session, in batches.
+    """Applies the watch events of an API state to a session, in batches.
 
     Attributes:
         pod_creation: Creates the requested pods.

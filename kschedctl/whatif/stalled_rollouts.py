@@ -26,11 +26,11 @@ class ResumeRollouts(Change):
 
     workloads: tuple[WorkloadKey, ...]
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """Hand the workloads to their controllers."""
         for key in self.workloads:
-            if (workload := world.ownership.workload(key)) is not None:
-                resume_controller(world, workload)
+            if (workload := api_state.ownership.workload(key)) is not None:
+                resume_controller(api_state, workload)
 
 
 def with_resumed_rollouts(run: Callable[[SimulationSpec], SimulationResult], spec: SimulationSpec) -> SimulationResult:

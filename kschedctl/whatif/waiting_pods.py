@@ -38,11 +38,11 @@ class KeepPlaces(Change):
             }
         )
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
         for key, node in self.nodes.items():
-            if pod := world.pod(key):
-                world.put(_nominated(pod, node))
+            if pod := api_state.pod(key):
+                api_state.put(_nominated(pod, node))
 
     def undone_in(self, objects: list[TopLevel]) -> list[TopLevel]:
         """Return the objects of that simulation without the nominations."""

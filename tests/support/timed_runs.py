@@ -35,7 +35,7 @@ class ScriptedRun:
         version: Version = V1_36,
         gates: Mapping[str, bool] | None = None,
         plugins: Sequence[type[AnyPlugin]] = (),
-        **world: Any,
+        **api_state: Any,
     ) -> None:
         result = session(
             *objects,
@@ -48,7 +48,7 @@ class ScriptedRun:
             score_single=False,
         )
         self.admission: ExistingPodAdmission = result.admission
-        self.run = SchedulerRun(result.cluster, result.scheduler, RunOptions(**world))
+        self.run = SchedulerRun(result.cluster, result.scheduler, RunOptions(**api_state))
         self._entries: list[TimedChange] = []
 
     def create(self, at: float, *objects: Data) -> ScriptedRun:

@@ -71,7 +71,7 @@ class LoadedCluster:
 
 
 class AutoscalingSettings(Struct, frozen=True):
-    """Whether and how node autoscalers act. It passes from a `Cluster` to its sessions, worlds and forks.
+    """Whether and how node autoscalers act. It passes from a `Cluster` to its sessions and forks.
 
     Attributes:
         loaded: The cluster before any change.

@@ -34,12 +34,12 @@ class Controller:
         """
         return False
 
-    def admit_pod(self, pod: Pod, world: ApiState) -> Pod | BlockReason:
+    def admit_pod(self, pod: Pod, api_state: ApiState) -> Pod | BlockReason:
         """Change, refuse or hold a new pod, after built-in admission and before quota.
 
         A refused or held pod is passed again whenever the simulation is idle or a pod is deleted. To release it,
         return it then. A replacement pod already has the changes made to its predecessor, so this must be
-        idempotent. Pods that have not been let through are in `world.requested`.
+        idempotent. Pods that have not been let through are in `api_state.requested`.
 
         Returns:
             The pod or a changed copy, a reason with `Stage.CREATE` to refuse it, or one with `Stage.HOLD` to keep it

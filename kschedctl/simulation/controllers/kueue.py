@@ -50,9 +50,9 @@ class KueueController(Controller):
         """See `Controller.begin_trial`."""
         self._max_copies = max_copies
 
-    def admit_pod(self, pod: Pod, world: ApiState) -> Pod | BlockReason:
+    def admit_pod(self, pod: Pod, api_state: ApiState) -> Pod | BlockReason:
         """Hold the pod, or add the node selector and tolerations of its flavors."""
-        return self.start(world).admit_pod(pod)
+        return self.start(api_state).admit_pod(pod)
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Evict the pods of preempted Workloads, and admit others to the quota that deleted jobs have freed."""

@@ -46,7 +46,7 @@ from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Key
 
 ScaleUpPass = Callable[[ApiState, Sequence[TrackedPod]], ScaleUp]
-"""One pass of an autoscaler over unschedulable pods. It must leave the world unchanged."""
+"""One pass of an autoscaler over unschedulable pods. It must leave the API state unchanged."""
 
 _SAFE_VOLUME_COUNT: Final = 8
 """More volumes than this on one node make an unknown attachment limit worth a caveat."""

@@ -25,7 +25,7 @@ class BootOrder(Enum):
 
 
 def boot_order(api_state: ApiState) -> BootOrder:
-    """Return how nodes boot in a world's order of events.
+    """Return how nodes boot in an API state's order of events.
 
     Each round with instant nodes makes the scheduler retry all pending pods. A scale-up that goes on for long
     would outlast a real node's boot anyway, so its remaining nodes become ready together.

@@ -99,7 +99,7 @@ class PdbState(Struct, eq=False):
 
 
 class DisruptionBudgets:
-    """The PDBs of a world. Each status is computed when it is first needed, and again after `refresh`."""
+    """The PDBs of an API state. Each status is computed when it is first needed, and again after `refresh`."""
 
     def __init__(self, api_state: ApiState) -> None:
         self._api_state = api_state

@@ -48,7 +48,7 @@ def add_nodes(
     """Add copies of a node, without what an agent that cannot run on them would provide.
 
     Args:
-        api_state: The world to change.
+        api_state: The cluster to change.
         node_template: The node template.
         node_count: The number of nodes. Without `source_node`, a single node keeps the template's name if it is
             unused.
@@ -271,37 +271,37 @@ def daemon_pods(api_state: ApiState, nodes: Collection[str]) -> list[Pod]:
     return [pod for pod in pods if is_daemon_set_pod(pod) and (pod.spec.node_name or pinned_node(pod) in nodes)]
 
 
-def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMode.GONE) -> None:
+def remove_nodes(api_state: ApiState, nodes: Sequence[Node], mode: FailMode = FailMode.GONE) -> None:
     """Delete nodes or make them unreachable, and evict their pods."""
     node_names = {node.name for node in nodes}
-    world.failed_pods += world.pods_on(node_names)
+    api_state.failed_pods += api_state.pods_on(node_names)
     if mode is FailMode.UNREACHABLE:
         no_schedule = replace(UNREACHABLE_NO_EXECUTE, effect="NoSchedule")
         for node in nodes:
-            world.put(with_taint(with_taint(node, no_schedule), UNREACHABLE_NO_EXECUTE))
-        evict_intolerant_pods(world, node_names, UNREACHABLE_NO_EXECUTE, ShutdownMode.STUCK)
+            api_state.put(with_taint(with_taint(node, no_schedule), UNREACHABLE_NO_EXECUTE))
+        evict_intolerant_pods(api_state, node_names, UNREACHABLE_NO_EXECUTE, ShutdownMode.STUCK)
         tolerating_pods = [
             pod
-            for pod in world.pods_on(node_names)
+            for pod in api_state.pods_on(node_names)
             if not (pod.is_terminating or is_daemon_set_pod(pod) or is_static_pod(pod))
         ]
         for pod in tolerating_pods:
-            world.put(replace(pod, status=replace(pod.status, conditions=_NOT_READY)))
+            api_state.put(replace(pod, status=replace(pod.status, conditions=_NOT_READY)))
             if pod.metadata.controller is not None:
-                _track_missing_replacement(world, pod)
+                _track_missing_replacement(api_state, pod)
         if bare_pods := [pod.full_name for pod in tolerating_pods if pod.metadata.controller is None]:
             pod_names_text = format_names(bare_pods)
-            world.notes.append(f"not replaced, because of a toleration for unreachable nodes: {pod_names_text}")
+            api_state.notes.append(f"not replaced, because of a toleration for unreachable nodes: {pod_names_text}")
         return
-    for pod in world.pods_on([*node_names, ""]):
+    for pod in api_state.pods_on([*node_names, ""]):
         if is_daemon_set_pod(pod) or is_static_pod(pod):
             if pod.spec.node_name or pinned_node(pod) in node_names:
-                world.delete_pod(pod, reason=FreedBy.DELETION)
+                api_state.delete_pod(pod, reason=FreedBy.DELETION)
         elif pod.spec.node_name:
-            _lose_pod(world, pod, ShutdownMode.IMMEDIATE)
+            _lose_pod(api_state, pod, ShutdownMode.IMMEDIATE)
     for node in nodes:
-        world.drop(node)
-    world.remember_removed_nodes(nodes)
+        api_state.drop(node)
+    api_state.remember_removed_nodes(nodes)
 
 
 def _track_missing_replacement(api_state: ApiState, pod: Pod) -> None:

@@ -202,7 +202,7 @@ class ReplayLoop(InFlightLoop):
                 self._schedule_at(end, partial(self._end_pod, tracked_pod, tracked_pod.key))
 
     def _apply_action(self, action: Mapping[str, Any]) -> None:
-        """Apply a create, update, patch or delete entry. Everything except a pod goes through the world."""
+        """Apply a create, update, patch or delete entry. Everything except a pod goes through the API state."""
         api = self._run.api
         api_state = self._api_state
         apply_entry(action, api, self._session.admission)

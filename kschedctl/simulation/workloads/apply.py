@@ -45,30 +45,30 @@ from kschedctl.sources.operators.embedded_template import embedded_template_path
 _DELETE_FIRST = "assuming that it is deleted first, as kubectl apply cannot make this change"
 
 
-def apply_object(world: ApiState, obj: TopLevel, rollout: RolloutMode = RolloutMode.ROLLING) -> None:
+def apply_object(api_state: ApiState, obj: TopLevel, rollout: RolloutMode = RolloutMode.ROLLING) -> None:
     """Apply one object. The workload controller creates the pods of a workload later, once all changes are known."""
     match obj:
         case Pod():
-            _apply_pod(world, obj)
+            _apply_pod(api_state, obj)
         case Node():
-            put_node(world, default_node(obj))
-        case PersistentVolume() if (old_volume := world.find(PersistentVolume, obj.name)) is not None:
+            put_node(api_state, default_node(obj))
+        case PersistentVolume() if (old_volume := api_state.find(PersistentVolume, obj.name)) is not None:
             volume, note = (obj, "") if obj.status.phase else applied_volume(obj, old_volume)
-            world.notes += [note] if note else []
-            world.put(sync_volume(world, volume))
+            api_state.notes += [note] if note else []
+            api_state.put(sync_volume(api_state, volume))
         case PersistentVolume() if not obj.status.phase:
-            world.put(replace(obj, status=replace(obj.status, phase="Available")))
+            api_state.put(replace(obj, status=replace(obj.status, phase="Available")))
         case PersistentVolumeClaim():
-            if not is_claim_unchanged(world, obj):
-                world.sync_claim(obj)
+            if not is_claim_unchanged(api_state, obj):
+                api_state.sync_claim(obj)
         case PodDisruptionBudget():
-            update_pdb(world, stored_object(obj, world.find(PodDisruptionBudget, obj.name, obj.namespace)))
+            update_pdb(api_state, stored_object(obj, api_state.find(PodDisruptionBudget, obj.name, obj.namespace)))
         case _ if isinstance(obj, WORKLOAD_TYPES):
-            _apply_workload(world, obj, rollout)
+            _apply_workload(api_state, obj, rollout)
         case Namespace() | ResourceQuota() | HorizontalPodAutoscaler():
-            world.put(stored_object(obj, world.find(type(obj), obj.name, object_key(obj)[0])))
+            api_state.put(stored_object(obj, api_state.find(type(obj), obj.name, object_key(obj)[0])))
         case _:
-            world.put(obj)
+            api_state.put(obj)
 
 
 def apply_without_pods(api_state: ApiState, obj: TopLevel) -> None:
@@ -79,16 +79,16 @@ def apply_without_pods(api_state: ApiState, obj: TopLevel) -> None:
         apply_object(api_state, obj)
 
 
-def delete_workload(world: ApiState, workload: Workload, *, is_graceful: bool = False) -> None:
+def delete_workload(api_state: ApiState, workload: Workload, *, is_graceful: bool = False) -> None:
     """Delete a workload with what it controls. If `is_graceful`, its pods keep their resources for a while."""
-    for pod in world.pods_of(workload):
-        world.remove(pod, shutdown_mode(world, pod) if is_graceful else ShutdownMode.IMMEDIATE)
-    for obj in [obj for kind in WORKLOAD_TYPES for obj in world.all(kind)]:
+    for pod in api_state.pods_of(workload):
+        api_state.remove(pod, shutdown_mode(api_state, pod) if is_graceful else ShutdownMode.IMMEDIATE)
+    for obj in [obj for kind in WORKLOAD_TYPES for obj in api_state.all(kind)]:
         if (owner := obj.metadata.controller) and (owner.kind, obj.namespace, owner.name) == workload_key(workload):
-            world.drop(obj)
-    world.drop(workload)
-    world.deployed.pop(workload_key(workload), None)
-    world.scaled_workloads.pop(workload_key(workload), None)
+            api_state.drop(obj)
+    api_state.drop(workload)
+    api_state.deployed.pop(workload_key(workload), None)
+    api_state.scaled_workloads.pop(workload_key(workload), None)
 
 
 def delete_old_pods(api_state: ApiState, workload: Workload) -> None:
@@ -224,7 +224,7 @@ def _no_op_reason(api_state: ApiState, workload: Workload, *, is_unchanged_rollo
     return "no rollout, as its controller never replaces running pods"
 
 
-def apply_manifests(world: ApiState, objects: Iterable[TopLevel], rollout: RolloutMode) -> None:
+def apply_manifests(api_state: ApiState, objects: Iterable[TopLevel], rollout: RolloutMode) -> None:
     """Apply objects in their order."""
     for obj in objects:
-        apply_object(world, obj, rollout)
+        apply_object(api_state, obj, rollout)

@@ -25,7 +25,7 @@ class PodHook(Protocol):
     def selects_in(cls, metadata: ObjectMeta, objects: ApiState) -> bool:
         """Return whether `admit_pod` applies."""
 
-    def admit_pod(self, pod: Pod, world: ApiState) -> Pod | BlockReason:
+    def admit_pod(self, pod: Pod, api_state: ApiState) -> Pod | BlockReason:
         """Return the pod to create, or why it is refused or held."""
 
     def reconcile(self, api_state: ApiState) -> None:
@@ -38,8 +38,8 @@ class PodHook(Protocol):
 class PodHooks:
     """The hooks of one simulation, in the order in which they act."""
 
-    def __init__(self, world: ApiState, hooks: Iterable[PodHook] = ()) -> None:
-        self._api_state = world
+    def __init__(self, api_state: ApiState, hooks: Iterable[PodHook] = ()) -> None:
+        self._api_state = api_state
         self._hooks = list(hooks)
 
     def add(self, hook: PodHook) -> None:

@@ -65,10 +65,10 @@ RECORDED_WAIT: Final = "kueue-recorded-status"
 
 
 class QueueAdmission:
-    """The state of Kueue in one simulation or trial. Its Workloads are also stored in the world, for forks.
+    """The state of Kueue in one simulation or trial. Its Workloads are also stored in the API state, for forks.
 
     Args:
-        world: The cluster.
+        api_state: The cluster.
         max_copies: See `Controller.begin_trial`. None in a simulation.
 
     Attributes:
@@ -77,10 +77,10 @@ class QueueAdmission:
         suspended: The jobs whose pods it has evicted. That is no failure of a Job.
     """
 
-    def __init__(self, world: ApiState, max_copies: int | None) -> None:
-        assert world.session is not None
-        self._world = world
-        self._session = world.session
+    def __init__(self, api_state: ApiState, max_copies: int | None) -> None:
+        assert api_state.session is not None
+        self._api_state = api_state
+        self._session = api_state.session
         self._max_copies = max_copies
         self.decided: dict[WorkloadInfo, None] = {}
         self.suspended: set[WorkloadKey] = set()
@@ -101,8 +101,8 @@ class QueueAdmission:
         self._start_manager()
 
     def _start_manager(self) -> None:
-        self._configuration = [self._world.all(kind) for kind in CONFIGURATION_KINDS]
-        self.manager = QueueManager(self._world, may_preempt=self._session.scheduler.options.preemption)
+        self._configuration = [self._api_state.all(kind) for kind in CONFIGURATION_KINDS]
+        self.manager = QueueManager(self._api_state, may_preempt=self._session.scheduler.options.preemption)
         self._by_owner: dict[WorkloadKey, WorkloadInfo] = {}
         self._swept_revision = -1
         self._submitted.clear()
@@ -127,7 +127,7 @@ class QueueAdmission:
 
     def workload_of(self, pod: Pod, job: QueuedJob | None = None) -> WorkloadInfo | None:
         """Return the Workload of a pod, if there is one."""
-        job = job or queued_job(pod.metadata, self._world.find)
+        job = job or queued_job(pod.metadata, self._api_state.find)
         workloads = self.manager.workloads
         if self._max_copies:
             return workloads.get(self._workload_key(job)) if job else None
@@ -135,7 +135,7 @@ class QueueAdmission:
             return workload
         if job is not None and job.group:
             return workloads.get(self._workload_key(job))
-        owners = (*self._world.ownership.owner_chain(pod), WorkloadKey("Pod", pod.namespace, pod.name))
+        owners = (*self._api_state.ownership.owner_chain(pod), WorkloadKey("Pod", pod.namespace, pod.name))
         return next((self._by_owner[owner] for owner in owners if owner in self._by_owner), None)
 
     def _workload_key(self, job: QueuedJob) -> Key:
@@ -145,7 +145,7 @@ class QueueAdmission:
         """Return the pod with its flavors, or why it is held."""
         if pod_key(pod) not in self._submitted:
             self._submit_requested_jobs(pod)
-        job = queued_job(pod.metadata, self._world.find)
+        job = queued_job(pod.metadata, self._api_state.find)
         if (workload := self.workload_of(pod, job)) is None:
             return (self._refused.get(self._workload_key(job)) if job else None) or pod
         self.decided[workload] = None
@@ -204,11 +204,11 @@ class QueueAdmission:
 
     @cached_property
     def _is_reconfigured(self) -> bool:
-        return _settings(self._world) != _settings(self._world.original)
+        return _settings(self._api_state) != _settings(self._api_state.original)
 
     def _is_recorded(self, workload: WorkloadInfo) -> bool:
         source = workload.source
-        return self._world.original.find(KueueWorkload, source.name, source.namespace) is source
+        return self._api_state.original.find(KueueWorkload, source.name, source.namespace) is source
 
     def _pod_set_of(self, pod: Pod, job: QueuedJob | None, workload: WorkloadInfo) -> AssignedPodSet | None:
         by_name = {pod_set.name: pod_set for pod_set in workload.assigned or ()}
@@ -238,27 +238,30 @@ class QueueAdmission:
 
     def _submit_requested_jobs(self, first_pod: Pod) -> None:
         """Queue the jobs of all requested pods. In the input's order, all arrive before Kueue's next cycle."""
-        world = self._world
+        api_state = self._api_state
         jobs = dict[Key, tuple[QueuedJob, Pod]]()
         keys = []
         if pod_key(first_pod) not in self._single_pods and not (self._submitted and self._max_copies):
             self.refresh()
-            keys = [*world.uncreated_pods]
+            keys = [*api_state.uncreated_pods]
         self._single_pods.discard(pod_key(first_pod))
         for key in dict.fromkeys([*keys, pod_key(first_pod)]):
-            if key in self._submitted or (pod := first_pod if key == pod_key(first_pod) else world.pod(key)) is None:
+            if (
+                key in self._submitted
+                or (pod := first_pod if key == pod_key(first_pod) else api_state.pod(key)) is None
+            ):
                 continue
-            job = queued_job(pod.metadata, world.find)
+            job = queued_job(pod.metadata, api_state.find)
             if job is not None and job.owner.kind == "Pod" and pod is not first_pod and not job.group:
                 self._single_pods.add(key)
                 continue
             self._submitted.add(key)
             if job is not None and self.workload_of(pod, job) is None and not self._is_running(pod, job):
                 jobs.setdefault(self._workload_key(job), (job, pod))
-        arrivals = world.order.shuffled(jobs.values(), lambda entry: (entry[0].namespace, entry[0].workload_name))
+        arrivals = api_state.order.shuffled(jobs.values(), lambda entry: (entry[0].namespace, entry[0].workload_name))
         for job, pod in arrivals:
             self._submit(job, pod)
-            if world.order.seed:
+            if api_state.order.seed:
                 self.manager.settle()
         self._settle()
 
@@ -266,18 +269,18 @@ class QueueAdmission:
         """Return whether a job started before, although the input lacks its Workload."""
         if self._max_copies or (job.owner.kind == "Pod" and not job.group):
             return False
-        tracked_pod = self._world.tracked_by_key.get(pod_key(pod))
+        tracked_pod = self._api_state.tracked_by_key.get(pod_key(pod))
         is_replacement = bool(pod.metadata.uid or (tracked_pod and tracked_pod.origin is not PodOrigin.NEW))
         return is_replacement and self._workload_key(job) not in self._outdated
 
     def _submit(self, job: QueuedJob, pod: Pod) -> None:
         key = self._workload_key(job)
         if job.owner.kind != "Pod":
-            pod_sets = owner_pod_sets(job.owner, templates_of(job.owner, job.namespace, self._world), job.group)
+            pod_sets = owner_pod_sets(job.owner, templates_of(job.owner, job.namespace, self._api_state), job.group)
         elif not job.group:
             pod_sets = [KueuePodSet(template=as_submitted(pod, job))]
         else:
-            pod_sets = group_pod_sets(job, self._world)
+            pod_sets = group_pod_sets(job, self._api_state)
             present = sum(pod_set.count for pod_set in pod_sets)
             missing = (parse_int(pod.metadata.annotations.get(POD_GROUP_SIZE, "")) or 0) - present
             if missing > 0 and self._max_copies is None:
@@ -289,7 +292,7 @@ class QueueAdmission:
             pod_sets = [KueuePodSet(pod_set_name(job.owner, job.controller), job.controller.spec.template)]
         labels = {_GROUP_LABEL: job.group} if job.group else {}
         metadata = ObjectMeta(name=key[1], namespace=key[0], labels=labels, owner_references=(job.owner,))
-        source = construct_workload(metadata, job.labels, pod_sets, self._world)
+        source = construct_workload(metadata, job.labels, pod_sets, self._api_state)
         if isinstance(source, Waiting):
             kind, name = source.missing_class
             text = "it does not exist, so Kueue creates no Workload"
@@ -312,8 +315,8 @@ class QueueAdmission:
     def _submit_largest(self, source: KueueWorkload, job: QueuedJob) -> None:
         """Submit the job with as many copies of the requested pods as Kueue admits at once."""
         requested: Counter[str] = Counter()
-        for pod in filter(None, map(self._world.pod, self._world.uncreated_pods)):
-            if (other := queued_job(pod.metadata, self._world.find)) and other.workload_name == job.workload_name:
+        for pod in filter(None, map(self._api_state.pod, self._api_state.uncreated_pods)):
+            if (other := queued_job(pod.metadata, self._api_state.find)) and other.workload_name == job.workload_name:
                 is_group = job.owner.kind == "Pod" or other.controller is None
                 name = source.spec.pod_sets[0].name if is_group else pod_set_name(job.owner, other.controller or pod)
                 requested[name] += 1
@@ -353,18 +356,18 @@ class QueueAdmission:
                 if pod_set.count < counts[pod_set.name]:
                     self._allowance[workload, pod_set.name] = set()
             if self._max_copies is None:
-                self._world.put(workload.to_object())
+                self._api_state.put(workload.to_object())
         self.manager.changed = {}
 
     def refresh(self) -> bool:
         """Follow changed queues, and delete the Workloads of changed or ended jobs. Return whether there are any."""
-        world = self._world
+        api_state = self._api_state
         if self._max_copies and self._submitted:
             return False
-        if is_changed := self._configuration != [world.all(kind) for kind in CONFIGURATION_KINDS]:
+        if is_changed := self._configuration != [api_state.all(kind) for kind in CONFIGURATION_KINDS]:
             self._start_manager()
-        has_new_owners = world.ownership.revision != self._swept_revision
-        self._swept_revision = world.ownership.revision
+        has_new_owners = api_state.ownership.revision != self._swept_revision
+        self._swept_revision = api_state.ownership.revision
         for workload in list(self.manager.workloads.values()):
             if owner_key(workload.source).kind == "Pod":
                 has_ended = self._has_lost_pod(workload)
@@ -378,31 +381,31 @@ class QueueAdmission:
 
     def _has_lost_pod(self, workload: WorkloadInfo) -> bool:
         source = workload.source
-        world = self._world
+        api_state = self._api_state
         owner = source.metadata.owner_references[0]
         if _GROUP_LABEL in source.metadata.labels:
             return False
-        if (pod := world.find(Pod, owner.name, source.namespace)) is not None:
+        if (pod := api_state.find(Pod, owner.name, source.namespace)) is not None:
             return pod.is_terminal or (bool(owner.uid) and owner.uid != pod.metadata.uid)
-        is_from_input = world.original.find(KueueWorkload, source.name, source.namespace) is not None
-        return not is_from_input or world.original.find(Pod, owner.name, source.namespace) is not None
+        is_from_input = api_state.original.find(KueueWorkload, source.name, source.namespace) is not None
+        return not is_from_input or api_state.original.find(Pod, owner.name, source.namespace) is not None
 
     def _has_completed(self, workload: WorkloadInfo) -> bool:
         """Return whether a Job that was started here, such as a hook, has run its pods to completion."""
         if workload.assigned is None or workload not in self.decided or workload.source.status.admission:
             return False
         key = owner_key(workload.source)
-        return key.kind == "Job" and not self._world.descendant_pods(key)
+        return key.kind == "Job" and not self._api_state.descendant_pods(key)
 
     def _is_outdated(self, workload: WorkloadInfo) -> bool:
         """Return whether a job was deleted, has finished, or now has other pods or another queue."""
         source = workload.source
-        world = self._world
+        api_state = self._api_state
         if (owner := next((ref for ref in source.metadata.owner_references if ref.kind != "Pod"), None)) is None:
             return False
-        templates = templates_of(owner, source.namespace, world)
-        if (recorded := world.original.find(KueueWorkload, source.name, source.namespace)) is not None:
-            if templates == (old_templates := templates_of(owner, source.namespace, world.original)):
+        templates = templates_of(owner, source.namespace, api_state)
+        if (recorded := api_state.original.find(KueueWorkload, source.name, source.namespace)) is not None:
+            if templates == (old_templates := templates_of(owner, source.namespace, api_state.original)):
                 return False
             old_by_name = {old.name: old for old in old_templates}
             is_admitted = bool(recorded.status.admission)
@@ -431,25 +434,25 @@ class QueueAdmission:
         for owner in source.metadata.owner_references:
             self._by_owner.pop(WorkloadKey(owner.kind, source.namespace, owner.name), None)
         if self._max_copies is None:
-            self._world.drop(source)
+            self._api_state.drop(source)
         if key.kind == "Pod":
             self._submitted.discard((key.namespace, key.name))
             return
         self._outdated.add((key.namespace, f"{key.kind.lower()}-{key.name}"))
-        pods = self._world.descendant_pods(key)
+        pods = self._api_state.descendant_pods(key)
         self._submitted.difference_update(map(pod_key, pods))
         if self._max_copies is None:  # Kueue suspends the job until its new Workload is admitted
             self.suspended.add(key)
-            self._stopped_pods += [pod for pod in pods if pod_key(pod) not in self._world.uncreated_pods]
+            self._stopped_pods += [pod for pod in pods if pod_key(pod) not in self._api_state.uncreated_pods]
 
     def on_idle(self) -> bool:
         """Apply Kueue's decisions to pods that exist. Return whether held pods are worth another try."""
         is_changed = self.refresh()
-        world = self._world
+        api_state = self._api_state
         stopped_pods = self._stopped_pods
         self._stopped_pods = []
-        for pod in filter(None, map(world.pod, map(pod_key, stopped_pods))):
-            world.evict_pod(pod, ShutdownMode.IMMEDIATE, PodOrigin.PREEMPTED)
+        for pod in filter(None, map(api_state.pod, map(pod_key, stopped_pods))):
+            api_state.evict_pod(pod, ShutdownMode.IMMEDIATE, PodOrigin.PREEMPTED)
         is_changed |= bool(stopped_pods or self.manager.evicted)
         self._evict_victims()
         if self._max_copies is None:
@@ -458,38 +461,39 @@ class QueueAdmission:
 
     def _resume_waiting_jobs(self) -> bool:
         """Request the pods of Jobs that waited in the input and are admitted now."""
-        world = self._world
+        api_state = self._api_state
         has_resumed = False
         origin: PodOrigin | None = None
         for workload in self.manager.workloads.values():
             if workload.assigned is None or workload.source.status.admission or workload in self.decided:
                 continue
-            job = world.ownership.workload(owner_key(workload.source))
-            if isinstance(job, Job) and not self.hold_reason(workload) and not world.pods_of(job):
+            job = api_state.ownership.workload(owner_key(workload.source))
+            if isinstance(job, Job) and not self.hold_reason(workload) and not api_state.pods_of(job):
                 self.decided[workload] = None
                 has_resumed = True
                 job = replace(job, spec=replace(job.spec, suspend=False))
                 origin = origin or (PodOrigin.NEW if self.has_changed_queues() else PodOrigin.PENDING)
-                for pod in expand_job(job, world.pod_names_in(job.namespace)).pods[: workload.assigned[0].count]:
-                    world.create_pod(pod, origin)
+                for pod in expand_job(job, api_state.pod_names_in(job.namespace)).pods[: workload.assigned[0].count]:
+                    api_state.create_pod(pod, origin)
         return has_resumed
 
     def has_changed_queues(self) -> bool:
         """Return whether a change edited a queue or removed a Workload. Otherwise, an admission was already due."""
-        world = self._world
-        return _settings(world) != _settings(world.loaded) or any(
-            world.find(KueueWorkload, obj.name, obj.namespace) is None for obj in world.loaded.all(KueueWorkload)
+        api_state = self._api_state
+        return _settings(api_state) != _settings(api_state.loaded) or any(
+            api_state.find(KueueWorkload, obj.name, obj.namespace) is None
+            for obj in api_state.loaded.all(KueueWorkload)
         )
 
     def _evict_victims(self) -> None:
-        world = self._world
+        api_state = self._api_state
         victims = self.manager.evicted
         self.manager.evicted = {}
         cluster = self._session.cluster
         self.suspended.update(owner_key(victim.source) for victim in victims)
         for namespace in dict.fromkeys(victim.source.namespace for victim in victims):
-            for pod in sorted(world.pods_in(namespace), key=pod_key):
-                if pod.is_terminating or pod_key(pod) in world.uncreated_pods:
+            for pod in sorted(api_state.pods_in(namespace), key=pod_key):
+                if pod.is_terminating or pod_key(pod) in api_state.uncreated_pods:
                     continue
                 if (victim := self.workload_of(pod)) not in victims or victim is None:
                     continue
@@ -499,36 +503,38 @@ class QueueAdmission:
                 if victim.preemptions and record is not None:
                     preemptor = owner_key(victim.preemptions[-1].by.source)
                     name = f"{preemptor.namespace}/{preemptor.name}"
-                    world.preempt(record, pod.spec.node_name, name, ShutdownMode.IMMEDIATE, violates_pdb=False)
+                    api_state.preempt(record, pod.spec.node_name, name, ShutdownMode.IMMEDIATE, violates_pdb=False)
                 else:
-                    world.evict_pod(pod, ShutdownMode.IMMEDIATE, PodOrigin.PREEMPTED)
+                    api_state.evict_pod(pod, ShutdownMode.IMMEDIATE, PodOrigin.PREEMPTED)
 
     def _apply_partial_admissions(self) -> bool:
         """Lower the parallelism of the Jobs that were admitted with fewer pods."""
-        world = self._world
+        api_state = self._api_state
         allowance = self._allowance
         self._allowance = {}
         for workload, _ in allowance:
             key = owner_key(workload.source)
-            if workload.assigned is None or not isinstance(job := world.ownership.workload(key), Job):
+            if workload.assigned is None or not isinstance(job := api_state.ownership.workload(key), Job):
                 continue
             count = workload.assigned[0].count
-            world.notes.append(f"{key}: Kueue admits {count} of its {workload.pod_sets[0].count} pods at a time")
-            world.put(replace(job, spec=replace(job.spec, parallelism=count)))
-            for pod in sorted(world.pods_of(job), key=lambda pod: pod_key(pod) in world.uncreated_pods)[count:]:
-                world.delete_pod(pod, reason=FreedBy.DELETION)
+            api_state.notes.append(f"{key}: Kueue admits {count} of its {workload.pod_sets[0].count} pods at a time")
+            api_state.put(replace(job, spec=replace(job.spec, parallelism=count)))
+            for pod in sorted(api_state.pods_of(job), key=lambda pod: pod_key(pod) in api_state.uncreated_pods)[
+                count:
+            ]:
+                api_state.delete_pod(pod, reason=FreedBy.DELETION)
         return bool(allowance)
 
 
 def try_admission(session: Session, pods: Sequence[Pod] = ()) -> QueueAdmission:
     """Return Kueue's decisions for the cluster's Workloads and the jobs of some pods. The session is unchanged."""
-    world = ApiState.of_cache(session.cluster)
-    world.session = session
-    world.autoscaling = session.autoscaling
-    admission = QueueAdmission(world, 0)
+    api_state = ApiState.of_cache(session.cluster)
+    api_state.session = session
+    api_state.autoscaling = session.autoscaling
+    admission = QueueAdmission(api_state, 0)
     admission.refresh()
     for pod in pods:
-        world.track(pod)
+        api_state.track(pod)
     for pod in pods:
         admission.admit_pod(pod)
     return admission

@@ -85,17 +85,17 @@ class ReserveHeadroom(Assumption):
     def __init__(self, headroom: Sequence[Headroom]) -> None:
         self.headroom = headroom
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
         if self.headroom:
-            world.real_node_statuses = {node.name: node.status for node in world.all(Node)}
-            reserve_headroom(world, self.headroom)
+            api_state.real_node_statuses = {node.name: node.status for node in api_state.all(Node)}
+            reserve_headroom(api_state, self.headroom)
 
-    def lift(self, world: ApiState) -> None:
+    def lift(self, api_state: ApiState) -> None:
         """Restore the nodes, or else a copy of one would lose its headroom twice."""
-        for name, status in world.real_node_statuses.items():
-            if (node := world.find(Node, name)) is not None:
-                world.put(replace(node, status=status))
+        for name, status in api_state.real_node_statuses.items():
+            if (node := api_state.find(Node, name)) is not None:
+                api_state.put(replace(node, status=status))
 
 
 def reserve_headroom(api_state: ApiState, headroom: Sequence[Headroom]) -> None:

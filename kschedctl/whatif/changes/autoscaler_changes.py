@@ -19,7 +19,7 @@ from kschedctl.whatif.changes.changes import Change
 class AutoscalerChange(Change):
     """A change that holds for a whole simulation, wherever it is listed."""
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """Refuse, because a running simulation keeps its settings. See `with_autoscaler_changes`."""
         raise UsageError(
             f"{type(self).__name__} cannot be applied to a running simulation", hint="Pass it in a request's changes."

@@ -74,14 +74,14 @@ class Change(ABC):
     """What it starts, if it takes time."""
 
     @abstractmethod
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """Apply the change.
 
         Raises:
             UsageError: Its target was not found.
         """
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """Return whether it builds on the result of an earlier change that takes time.
 
         A change that adds load or takes nodes away does. Any other may be what lets the earlier change finish.
@@ -93,16 +93,16 @@ class Change(ABC):
         object.__setattr__(self, "place", self.place or place)
         return self
 
-    def _update(self, world: ApiState, old: TopLevel, new: TopLevel) -> None:
+    def _update(self, api_state: ApiState, old: TopLevel, new: TopLevel) -> None:
         if new != old:  # kubectl sends nothing otherwise
-            world.submit(AdmissionRequest.write(new, old, place=self.place))
-        world.put(new)
+            api_state.submit(AdmissionRequest.write(new, old, place=self.place))
+        api_state.put(new)
 
 
 class Assumption(Change):
     """A condition that a search sets for a whole simulation. It is applied after each phase of the changes."""
 
-    def lift(self, world: ApiState) -> None:
+    def lift(self, api_state: ApiState) -> None:
         """Undo it, so that the changes of the next phase see the real objects."""
 
 
@@ -113,15 +113,15 @@ class Cordon(Change):
     nodes: str
     cordoned: bool = True
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        nodes = find_nodes(world, self.nodes)
+        nodes = find_nodes(api_state, self.nodes)
         for node in nodes:
-            self._update(world, node, with_cordon(node, self.cordoned))
+            self._update(api_state, node, with_cordon(node, self.cordoned))
         if self.cordoned:
-            world.cordoned_nodes |= {node.name for node in nodes}
+            api_state.cordoned_nodes |= {node.name for node in nodes}
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """See `Change.waits_for`."""
         return self.cordoned
 
@@ -136,18 +136,20 @@ class DrainNodes(Change):
 
     nodes: str
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        nodes = find_nodes_to_drain(world, self.nodes)
+        nodes = find_nodes_to_drain(api_state, self.nodes)
         for node in nodes:
-            self._update(world, node, with_cordon(node, True))
-        world.cordoned_nodes |= {node.name for node in nodes}
+            self._update(api_state, node, with_cordon(node, True))
+        api_state.cordoned_nodes |= {node.name for node in nodes}
         names = [node.name for node in nodes]
-        world.terminating_at_drain += (pod for pod in world.pods_on(names, finished=True) if pod.is_terminating)
-        pods = world.pods_on(names)
-        _evict(world, [pod for pod in pods if not is_daemon_set_pod(pod) and not is_static_pod(pod)], self.place)
+        api_state.terminating_at_drain += (
+            pod for pod in api_state.pods_on(names, finished=True) if pod.is_terminating
+        )
+        pods = api_state.pods_on(names)
+        _evict(api_state, [pod for pod in pods if not is_daemon_set_pod(pod) and not is_static_pod(pod)], self.place)
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """See `Change.waits_for`."""
         return True
 
@@ -158,24 +160,26 @@ class EvictPod(Change):
 
     reference: str
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        pod = find_object(world, self.reference)
+        pod = find_object(api_state, self.reference)
         if not isinstance(pod, Pod) or is_static_pod(pod):
             raise UsageError(f"cannot evict {self.reference}: only pods other than static pods can be evicted")
-        _evict(world, [pod], self.place)
+        _evict(api_state, [pod], self.place)
 
 
-def _evict(world: ApiState, pods: Sequence[Pod], place: Place | None) -> None:
-    pods = [pod for pod in pods if not isinstance(world.submit(AdmissionRequest.eviction(pod, place=place)), Refused)]
-    world.has_requested_evictions |= bool(pods)
-    disruption_budgets = DisruptionBudgets(world)
+def _evict(api_state: ApiState, pods: Sequence[Pod], place: Place | None) -> None:
+    pods = [
+        pod for pod in pods if not isinstance(api_state.submit(AdmissionRequest.eviction(pod, place=place)), Refused)
+    ]
+    api_state.has_requested_evictions |= bool(pods)
+    disruption_budgets = DisruptionBudgets(api_state)
     for pod in pods:
         for pdb in (blocking_pdbs := disruption_budgets.request_eviction(pod)):
             is_permanent_block = len(blocking_pdbs) > 1 or not is_healthy(pod)
-            world.bypassed_pdbs[pdb.name] = is_permanent_block or world.bypassed_pdbs.get(pdb.name, False)
+            api_state.bypassed_pdbs[pdb.name] = is_permanent_block or api_state.bypassed_pdbs.get(pdb.name, False)
     for pod in pods:
-        world.evict_pod(pod, ShutdownMode.IMMEDIATE if pod.is_terminating else shutdown_mode(world, pod))
+        api_state.evict_pod(pod, ShutdownMode.IMMEDIATE if pod.is_terminating else shutdown_mode(api_state, pod))
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,11 +189,11 @@ class RemoveNode(Change):
     nodes: str
     mode: FailMode = FailMode.GONE
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        remove_nodes(world, find_nodes(world, self.nodes), FailMode(self.mode))
+        remove_nodes(api_state, find_nodes(api_state, self.nodes), FailMode(self.mode))
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """See `Change.waits_for`."""
         return True
 
@@ -203,13 +207,15 @@ class FailDomain(Change):
     mode: FailMode = FailMode.GONE
     is_mode_assumed: bool = field(default=False, compare=False, repr=False)
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        nodes_by_name = {node.name: node for node in (*world.loaded.all(Node), *world.all(Node))}  # some may be gone
+        nodes_by_name = {
+            node.name: node for node in (*api_state.loaded.all(Node), *api_state.all(Node))
+        }  # some may be gone
         nodes = select_nodes([nodes_by_name[name] for name in sorted(nodes_by_name)], f"{self.key}={self.value}")
-        fail_domain(world, self.key, self.value, nodes, FailMode(self.mode))
+        fail_domain(api_state, self.key, self.value, nodes, FailMode(self.mode))
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """See `Change.waits_for`."""
         return True
 
@@ -238,18 +244,20 @@ class AddNode(Change):
     first: bool = field(default=False, kw_only=True, repr=False)
     allocatable: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False)
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
         if self.count < 0:
             raise UsageError(f"cannot add {self.count} nodes: the count must be 0 or more")
-        source_node = world.find(Node, self.like) or world.loaded.find(Node, self.like)
+        source_node = api_state.find(Node, self.like) or api_state.loaded.find(Node, self.like)
         if self.like and source_node is None:
-            source_node = find_nodes(world, self.like)[0]
-        nodes = add_nodes(world, self.node(source_node, ClusterLabels(world.all(Node))), self.count, source_node)
+            source_node = find_nodes(api_state, self.like)[0]
+        nodes = add_nodes(
+            api_state, self.node(source_node, ClusterLabels(api_state.all(Node))), self.count, source_node
+        )
         if self.csi_node is not None:
             for node in nodes:
-                world.put(replace(self.csi_node, metadata=replace(self.csi_node.metadata, name=node.name)))
-            drop_missing_hardware(world, nodes)
+                api_state.put(replace(self.csi_node, metadata=replace(self.csi_node.metadata, name=node.name)))
+            drop_missing_hardware(api_state, nodes)
 
     def node(self, like: Node | None, cluster: ClusterLabels) -> Node:
         """Return the node to copy. A template also gets the labels of its kubelet and of its zone."""
@@ -276,34 +284,34 @@ class Scale(Change):
     workload: str
     replicas: int
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        workload = find_object(world, self.workload)
+        workload = find_object(api_state, self.workload)
         if not isinstance(workload, WORKLOAD_TYPES):
             raise UsageError(f"cannot scale {self.workload}: not a workload")
         if self.replicas < 0:
             raise UsageError(f"cannot scale {self.workload} to {self.replicas}: replicas must be 0 or more")
-        owner = _owning_deployment(world, workload)
-        if owner and self.replicas < len(world.pods_of(workload)):
-            world.ignored_scaling.append(
+        owner = _owning_deployment(api_state, workload)
+        if owner and self.replicas < len(api_state.pods_of(workload)):
+            api_state.ignored_scaling.append(
                 f"{workload_key(workload).in_words} was not scaled down, because {owner.in_words} would undo it; "
                 "scale that instead"
             )
             return
-        if is_in_rollout(world, workload):
-            resume_controller(world, workload)
-        scale(world, workload, self.replicas, self.place)
+        if is_in_rollout(api_state, workload):
+            resume_controller(api_state, workload)
+        scale(api_state, workload, self.replicas, self.place)
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """Let a scale-up wait for the new requests. A pool's move may need the replicas to satisfy a PDB."""
-        workload = find_object_or_none(world, self.workload)
+        workload = find_object_or_none(store, self.workload)
         current_replicas = replica_count(workload) if isinstance(workload, WORKLOAD_TYPES) else None
         return transition is Transition.ROLLOUTS and self.replicas > (current_replicas or 0)
 
 
-def _owning_deployment(world: ApiState, workload: Workload) -> WorkloadKey | None:
+def _owning_deployment(api_state: ApiState, workload: Workload) -> WorkloadKey | None:
     owner = workload.metadata.controller
-    deployment = owner and owner.kind == "Deployment" and world.find(Deployment, owner.name, workload.namespace)
+    deployment = owner and owner.kind == "Deployment" and api_state.find(Deployment, owner.name, workload.namespace)
     return workload_key(deployment) if deployment else None
 
 
@@ -313,11 +321,11 @@ class Autoscale(Change):
 
     mode: ReplicaMode
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        world.replica_mode = ReplicaMode(self.mode)
+        api_state.replica_mode = ReplicaMode(self.mode)
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """See `Change.waits_for`."""
         return self.mode == ReplicaMode.MAX
 
@@ -334,17 +342,17 @@ class Prioritize(Change):
     reference: str
     priority: int | str
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        check_priority(self.priority, world.all(PriorityClass))
-        target_object = find_object(world, self.reference)
-        pods = world.pods_of(target_object) if isinstance(target_object, WORKLOAD_TYPES) else []
+        check_priority(self.priority, api_state.all(PriorityClass))
+        target_object = find_object(api_state, self.reference)
+        pods = api_state.pods_of(target_object) if isinstance(target_object, WORKLOAD_TYPES) else []
         if isinstance(target_object, Pod | Job):  # no request can change their priority, so it is only supposed
-            world.put(with_priority(target_object, self.priority))
+            api_state.put(with_priority(target_object, self.priority))
         else:
-            self._update(world, target_object, with_priority(target_object, self.priority))
+            self._update(api_state, target_object, with_priority(target_object, self.priority))
         for pod in pods:
-            world.put(with_priority(pod, self.priority))
+            api_state.put(with_priority(pod, self.priority))
 
 
 @dataclass(frozen=True, slots=True)
@@ -357,29 +365,29 @@ class Delete(Change):
     reference: str
     after_manifests: bool = field(default=False, kw_only=True, repr=False)
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        target_object = find_object(world, self.reference)
-        world.submit(AdmissionRequest.deletion(target_object, place=self.place))
+        target_object = find_object(api_state, self.reference)
+        api_state.submit(AdmissionRequest.deletion(target_object, place=self.place))
         match target_object:
             case Node():
-                remove_nodes(world, [target_object])
+                remove_nodes(api_state, [target_object])
             case Pod() if is_static_pod(target_object):
-                world.notes.append(
+                api_state.notes.append(
                     f"static pod {target_object.full_name} keeps running; only its kubelet can remove it"
                 )
             case Pod():
-                world.evict_pod(target_object, ShutdownMode.PROMPT)
+                api_state.evict_pod(target_object, ShutdownMode.PROMPT)
             case _ if isinstance(target_object, WORKLOAD_TYPES):
-                delete_workload(world, target_object)
-                if owner := _owning_deployment(world, target_object):
-                    world.scaled_workloads.setdefault(owner)
+                delete_workload(api_state, target_object)
+                if owner := _owning_deployment(api_state, target_object):
+                    api_state.scaled_workloads.setdefault(owner)
             case _:
-                world.drop(target_object)
+                api_state.drop(target_object)
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """See `Change.waits_for`."""
-        return isinstance(find_object_or_none(world, self.reference), Node)
+        return isinstance(find_object_or_none(store, self.reference), Node)
 
 
 @dataclass(frozen=True, slots=True)
@@ -390,15 +398,17 @@ class TaintNodes(Change):
     taint: Taint
     remove: bool = False
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        nodes = find_nodes(world, self.nodes)
+        nodes = find_nodes(api_state, self.nodes)
         for node in nodes:
-            self._update(world, node, without_taint(node, self.taint) if self.remove else with_taint(node, self.taint))
+            self._update(
+                api_state, node, without_taint(node, self.taint) if self.remove else with_taint(node, self.taint)
+            )
         if self.taint.effect == "NoExecute" and not self.remove:
-            evict_intolerant_pods(world, [node.name for node in nodes], self.taint, ShutdownMode.PROMPT)
+            evict_intolerant_pods(api_state, [node.name for node in nodes], self.taint, ShutdownMode.PROMPT)
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """See `Change.waits_for`."""
         return not self.remove
 
@@ -411,10 +421,10 @@ class LabelNodes(Change):
     key: str
     value: str | None
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        for node in find_nodes(world, self.nodes):
-            self._update(world, node, with_label(node, self.key, self.value))
+        for node in find_nodes(api_state, self.nodes):
+            self._update(api_state, node, with_label(node, self.key, self.value))
 
 
 @dataclass(frozen=True, slots=True)
@@ -438,13 +448,13 @@ class Patch(Change):
         namespace = str(metadata.get("namespace") or self.namespace)
         return ResolvedReference(namespace, str(self.patch.get("kind")), str(metadata.get("name")))
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
         from kschedctl.whatif.changes.dropped_fields import record_dropped_fields  # slow to import
         from kschedctl.whatif.changes.patching import patch_object
 
         reference = self.reference
-        original = find_exact_object(world, reference)
+        original = find_exact_object(api_state, reference)
         patcher = partial(with_merge_patch, patch=self.patch)
-        patched = patch_object(world, original, patcher, self.rollout, f"cannot patch {reference}", self.place)
-        record_dropped_fields(world, original, self.patch, patched, self.place)
+        patched = patch_object(api_state, original, patcher, self.rollout, f"cannot patch {reference}", self.place)
+        record_dropped_fields(api_state, original, self.patch, patched, self.place)

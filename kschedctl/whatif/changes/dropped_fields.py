@@ -20,7 +20,7 @@ from kschedctl.whatif.changes.known_fields import has_whole_template
 
 
 def record_dropped_fields(
-    world: ApiState, old: TopLevel, patch: Any, patched: PartialDocument, place: Place | None
+    api_state: ApiState, old: TopLevel, patch: Any, patched: PartialDocument, place: Place | None
 ) -> None:
     """Record what a patch has dropped, for the report."""
     groups = group_pairs((is_mergeable, name) for name, is_mergeable in _dropped_fields(patched.old, patch))
@@ -29,7 +29,7 @@ def record_dropped_fields(
         groups or any(has_whole_template(old, data) for data in (patched.old, patched.new))
     ):
         groups[False] = ["any env, probes and mounts that it does not repeat"]
-    world.dropped_fields += (DroppedFields(key_of(old), names, flag, place) for flag, names in groups.items())
+    api_state.dropped_fields += (DroppedFields(key_of(old), names, flag, place) for flag, names in groups.items())
 
 
 def _dropped_fields(old: Any, fragment: Any, path: FieldPath = ()) -> Iterator[tuple[str, bool]]:

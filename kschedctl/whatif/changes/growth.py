@@ -105,23 +105,23 @@ class Grow(Change):
     percent: float
     workloads: str = ""
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        targets = self.targets(world)
-        world.grown |= {workload.key for workload in targets}
-        world.short_of_disks |= set(stores_without_disks(world, self.percent, self.selection(world)))
+        targets = self.targets(api_state)
+        api_state.grown |= {workload.key for workload in targets}
+        api_state.short_of_disks |= set(stores_without_disks(api_state, self.percent, self.selection(api_state)))
         for workload in targets:
-            workload.grow(world, self.percent, self.place)
+            workload.grow(api_state, self.percent, self.place)
             if workload.bounds is not None:
                 key = scale_target_key(workload.bounds.source)
-                world.load_factors = {
-                    **world.load_factors,
-                    key: world.load_factors.get(key, 1) * (1 + self.percent / 100),
+                api_state.load_factors = {
+                    **api_state.load_factors,
+                    key: api_state.load_factors.get(key, 1) * (1 + self.percent / 100),
                 }
             if workload.exceeds_bounds(self.percent):
-                world.ignored_scaling.append(f"{workload.key} {workload.bounds_text(self.percent)}")
+                api_state.ignored_scaling.append(f"{workload.key} {workload.bounds_text(self.percent)}")
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """See `Change.waits_for`."""
         return True
 

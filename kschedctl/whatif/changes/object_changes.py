@@ -47,13 +47,19 @@ class DefinitionPatch(Change):
     rollout: RolloutMode
     recreate: bool = False
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
         from kschedctl.whatif.changes.patching import patch_object  # slow to import
 
-        obj = find_object(world, self.reference)
+        obj = find_object(api_state, self.reference)
         patch_object(
-            world, obj, self.edit, self.rollout, f"cannot patch {self.reference}", self.place, recreate=self.recreate
+            api_state,
+            obj,
+            self.edit,
+            self.rollout,
+            f"cannot patch {self.reference}",
+            self.place,
+            recreate=self.recreate,
         )
 
     @abstractmethod
@@ -123,7 +129,7 @@ class AddObject(Change):
         metadata = self.manifest["metadata"]
         return f"{metadata.get('namespace') or self.namespace}/{self.manifest['kind']}/{metadata['name']}"
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
         failure = f"cannot add {self.reference}"
         loaded = decode_manifest(self.manifest, failure)
@@ -131,38 +137,38 @@ class AddObject(Change):
             raise unknown_field_error(failure, field.place.field or "", field.hint)
         check_field_names(None, {}, self.manifest, failure)
         if not loaded.objects:
-            self._add_name(world, loaded, failure)
+            self._add_name(api_state, loaded, failure)
         objects = [with_default_namespace(obj, self.namespace) for obj in loaded.objects]
         if objects and objects[0].kind != self.manifest["kind"]:  # they stand for a custom resource's pod templates
-            self._submit_document(world, loaded, exists=False)
+            self._submit_document(api_state, loaded, exists=False)
         for obj in objects:
             check_workload(None, obj, failure)
-            old = world.find(type(obj), obj.name, object_key(obj)[0])
+            old = api_state.find(type(obj), obj.name, object_key(obj)[0])
             if obj.kind == self.manifest["kind"]:
                 document = self.manifest
                 if old is not None and old.metadata.kschedctl_ownership:
                     from kschedctl.whatif.changes.merges import applied_alone  # few changes update an object
 
                     obj, document = applied_alone(obj, document, old)
-                world.submit(write_request(world, obj, old, document=document, place=self.place))
-                world.documents = {**world.documents, key_of(obj): (document, True)}
-            apply_object(world, obj)
+                api_state.submit(write_request(api_state, obj, old, document=document, place=self.place))
+                api_state.documents = {**api_state.documents, key_of(obj): (document, True)}
+            apply_object(api_state, obj)
 
-    def _add_name(self, world: ApiState, loaded: LoadedObjects, failure: str) -> None:
+    def _add_name(self, api_state: ApiState, loaded: LoadedObjects, failure: str) -> None:
         """Record that a ServiceAccount, ConfigMap or Secret exists."""
         if not (added := names_of(loaded.skipped_objects)):
             raise UsageError(f"{failure}: its kind is not simulated", hint="Check apiVersion, or pass it with -f.")
         namespace = reference_key(self.reference).namespace
         empty = object_names(namespace, {})
-        record = world.find(ObjectNames, empty.name, namespace) or empty
-        self._submit_document(world, loaded, exists=added[0].names[0] in record.names)
-        world.put(replace(record, names=tuple(sorted({*record.names, *added[0].names}))))
+        record = api_state.find(ObjectNames, empty.name, namespace) or empty
+        self._submit_document(api_state, loaded, exists=added[0].names[0] in record.names)
+        api_state.put(replace(record, names=tuple(sorted({*record.names, *added[0].names}))))
 
-    def _submit_document(self, world: ApiState, loaded: LoadedObjects, *, exists: bool) -> None:
+    def _submit_document(self, api_state: ApiState, loaded: LoadedObjects, *, exists: bool) -> None:
         key = reference_key(self.reference)
         for document in loaded.documents[:1]:  # that of a Secret has no data
             verb = Verb.UPDATE if exists else Verb.CREATE
-            world.submit(AdmissionRequest(verb, key, document=document.data, place=self.place))
+            api_state.submit(AdmissionRequest(verb, key, document=document.data, place=self.place))
 
 
 def decode_node(manifest: Mapping[str, Any]) -> Node:

@@ -36,7 +36,7 @@ from kschedctl.whatif.changes.writes import write_request
 
 
 def patch_object(
-    world: ApiState,
+    api_state: ApiState,
     old: TopLevel,
     patcher: Patcher,
     rollout: RolloutMode,
@@ -52,28 +52,28 @@ def patch_object(
     Raises:
         UsageError: The patch or its result is malformed. The message starts with `failure`.
     """
-    written, is_complete = _last_write(world, old)
+    written, is_complete = _last_write(api_state, old)
     old = with_field_digests(old, written) if is_complete else old
     new, patched = patched_object(old, lambda original: _with_account_alias(patcher(original)), failure, written)
     if recreate:
-        world.submit(AdmissionRequest.deletion(old, place=place))
+        api_state.submit(AdmissionRequest.deletion(old, place=place))
         if isinstance(old, PersistentVolumeClaim):  # other kinds are recreated in a way that keeps their volumes
-            world.deleted_objects[key_of(old)] = old
+            api_state.deleted_objects[key_of(old)] = old
     if not (recreate and isinstance(new, Pod)):  # a new pod is admitted when it is created
         document = patched.new if is_complete else None
-        world.submit(
-            write_request(world, new, None if recreate else old, place=place, document=document, partial=patched)
+        api_state.submit(
+            write_request(api_state, new, None if recreate else old, place=place, document=document, partial=patched)
         )
-    world.documents = {**world.documents, key_of(new): (patched.new, is_complete)}
+    api_state.documents = {**api_state.documents, key_of(new): (patched.new, is_complete)}
     is_bound_pod = isinstance(new, Pod) and new.spec.node_name
     if is_bound_pod or isinstance(new, Namespace | ResourceQuota):
-        world.put(new)
+        api_state.put(new)
     elif isinstance(new, PodDisruptionBudget):
-        update_pdb(world, new)
+        update_pdb(api_state, new)
     elif isinstance(new, PersistentVolumeClaim) and not new.spec.volume_name:
-        world.sync_claim(new)  # unlike an apply, a patch can remove what controllers wrote
+        api_state.sync_claim(new)  # unlike an apply, a patch can remove what controllers wrote
     else:
-        apply_object(world, new, RolloutMode(rollout))
+        apply_object(api_state, new, RolloutMode(rollout))
     return patched
 
 
@@ -93,12 +93,12 @@ def _with_account_alias(patched: PartialDocument) -> PartialDocument:
     return replace(patched, new=apply_patch(patched.new, [add_op(alias, *path, "serviceAccountName")]))
 
 
-def _last_write(world: ApiState, obj: TopLevel) -> tuple[Mapping[str, Any], bool]:
+def _last_write(api_state: ApiState, obj: TopLevel) -> tuple[Mapping[str, Any], bool]:
     key = key_of(obj)
-    if key in world.documents:
-        return world.documents[key]
-    if world.admission_inputs is not None:
-        release = world.admission_inputs.release
+    if key in api_state.documents:
+        return api_state.documents[key]
+    if api_state.admission_inputs is not None:
+        release = api_state.admission_inputs.release
         manifest = next((other for other in reversed(release.objects) if key_of(other) == key), None)
         if manifest is not None and (document := release.documents_by_id().get(id(manifest))):
             return document, True

@@ -42,17 +42,17 @@ _HINT_BY_REASON = {
 }
 
 
-def from_vpas(world: ApiState) -> RightSizing:
+def from_vpas(api_state: ApiState) -> RightSizing:
     """Compute what the VPA's admission controller would set if every VPA were switched on.
 
     Raises:
         UsageError: The input has no VPA.
     """
-    if not world.has_any(VerticalPodAutoscaler):
-        raise _no_vpa_error(world)
+    if not api_state.has_any(VerticalPodAutoscaler):
+        raise _no_vpa_error(api_state)
     result = RightSizing()
-    limit_ranges = group_pairs((limits.namespace, limits) for limits in world.all(LimitRange))
-    vpas_by_workload = group_pairs((vpa_target(vpa), _switched_on(vpa)) for vpa in vpas_by_precedence(world))
+    limit_ranges = group_pairs((limits.namespace, limits) for limits in api_state.all(LimitRange))
+    vpas_by_workload = group_pairs((vpa_target(vpa), _switched_on(vpa)) for vpa in vpas_by_precedence(api_state))
     for key, vpas in sorted(vpas_by_workload.items()):
         usable = [vpa for vpa in vpas if any(recommendations(vpa))]
         if not usable:
@@ -62,13 +62,13 @@ def from_vpas(world: ApiState) -> RightSizing:
             text = f"VPA {usable[0].name} is used instead of {unused.name}"
             result.remarks.append(EntryRemark(key, "", "duplicate", text))
         resize = partial(resized_spec, vpa=usable[0], limit_ranges=limit_ranges.get(key.namespace, ()))
-        _add_workload(result, world, key, {name for name, _, _ in recommendations(usable[0])}, resize)
+        _add_workload(result, api_state, key, {name for name, _, _ in recommendations(usable[0])}, resize)
     return result
 
 
-def _no_vpa_error(world: ApiState) -> UsageError:
+def _no_vpa_error(api_state: ApiState) -> UsageError:
     """Distinguish a cluster without VPAs from one whose VPAs could not be listed."""
-    headers = world.admission_inputs.cluster.headers if world.admission_inputs else ()
+    headers = api_state.admission_inputs.cluster.headers if api_state.admission_inputs else ()
     resource = KIND_BY_TYPE[VerticalPodAutoscaler].resource
     reasons = (gap.reason for header in headers for gap in header.missing if gap.resource == resource and gap.weakens)
     hint = "Add the output of kubectl get vpa -A -o json with -c, or pass a KRR report instead of vpa."
@@ -82,14 +82,14 @@ def _switched_on(vpa: VerticalPodAutoscaler) -> VerticalPodAutoscaler:
     return replace(vpa, spec=replace(vpa.spec, update_policy=VpaUpdatePolicy()))
 
 
-def from_krr(world: ApiState, scans: Sequence[KrrScan]) -> RightSizing:
+def from_krr(api_state: ApiState, scans: Sequence[KrrScan]) -> RightSizing:
     """Compute the patches for a KRR report.
 
     Raises:
         UsageError: It covers several clusters, and nothing shows which one this is.
     """
     result = RightSizing()
-    cluster = _own_cluster(world, scans)
+    cluster = _own_cluster(api_state, scans)
     scans_by_workload: dict[WorkloadKey, dict[str, KrrScan]] = {}
     for scan in sorted(scans, key=lambda scan: (scan.workload, scan.container, scan.cluster)):
         key = WorkloadKey(*scan.workload)
@@ -103,9 +103,9 @@ def from_krr(world: ApiState, scans: Sequence[KrrScan]) -> RightSizing:
         if scan.recommended:
             scans_by_workload.setdefault(key, {})[scan.container] = scan
     for key, scan_by_container in scans_by_workload.items():
-        _add_workload(result, world, key, scan_by_container, partial(_with_scans, scan_by_container))
+        _add_workload(result, api_state, key, scan_by_container, partial(_with_scans, scan_by_container))
         if key in result.patches:
-            result.remarks += _stale_entries(world, key, scan_by_container)
+            result.remarks += _stale_entries(api_state, key, scan_by_container)
             result.autoscaled += [key] if any(map(_raises_utilization, scan_by_container.values())) else []
     return result
 
@@ -116,22 +116,22 @@ def _raises_utilization(scan: KrrScan) -> bool:
     return any(new and (not old or parse_quantity(new) < parse_quantity(old)) for old, new in pairs)
 
 
-def _own_cluster(world: ApiState, scans: Sequence[KrrScan]) -> str | None:
+def _own_cluster(api_state: ApiState, scans: Sequence[KrrScan]) -> str | None:
     """Choose by the snapshot's context. That is only a local alias, so fall back to the names of the pods."""
     clusters = {scan.cluster for scan in scans}
-    headers = world.admission_inputs.cluster.headers if world.admission_inputs else ()
+    headers = api_state.admission_inputs.cluster.headers if api_state.admission_inputs else ()
     contexts = {header.origin.context for header in headers if header.origin.context}
     if clusters & contexts:
         return min(clusters & contexts)
     # The pods of a StatefulSet have the same names in every cluster.
     pods = [(scan, name) for scan in scans if scan.workload[0] != "StatefulSet" for name in scan.pods]
-    matches = {scan.cluster for scan, name in pods if world.loaded.find(Pod, name, scan.workload[1])}
+    matches = {scan.cluster for scan, name in pods if api_state.loaded.find(Pod, name, scan.workload[1])}
     if len(clusters) == 1:
         is_foreign = contexts and all(clusters) and pods and not matches
         return None if is_foreign else min(clusters)
     if len(matches) == 1:
         return min(matches)
-    if world.admission_inputs is None:
+    if api_state.admission_inputs is None:
         return None  # a scratch copy does not know the context
     raise UsageError(
         f"cannot right-size: the KRR report covers {format_names(sorted(clusters))}, and the input does not show "
@@ -159,9 +159,9 @@ def _with_values(container: Container, values: ResourceValues) -> Container:
     return replace(container, resources=replace(container.resources, **sections))
 
 
-def _stale_entries(world: ApiState, key: WorkloadKey, scans: Mapping[str, KrrScan]) -> Iterator[EntryRemark]:
+def _stale_entries(api_state: ApiState, key: WorkloadKey, scans: Mapping[str, KrrScan]) -> Iterator[EntryRemark]:
     """Yield the containers in which the patch overwrites a value that was set after the scan."""
-    workload = world.loaded.ownership.workload(key)
+    workload = api_state.loaded.ownership.workload(key)
     for container in pod_template(workload).spec.containers if workload else ():
         if (scan := scans.get(container.name)) is None:
             continue
@@ -182,11 +182,11 @@ def _is_same_amount(first: RawQuantity | None, second: RawQuantity | None) -> bo
 
 
 def _add_workload(
-    result: RightSizing, world: ApiState, key: WorkloadKey, containers: Collection[str], resize: _Resize
+    result: RightSizing, api_state: ApiState, key: WorkloadKey, containers: Collection[str], resize: _Resize
 ) -> None:
-    workload = world.ownership.workload(key)
+    workload = api_state.ownership.workload(key)
     if workload is None or isinstance(workload, Job) or workload.metadata.controller:
-        result.remarks.append(_skipped_workload(world, key, workload, resize))
+        result.remarks.append(_skipped_workload(api_state, key, workload, resize))
         return
     spec = pod_template(workload).spec
     names = {container.name for container in spec.containers}
@@ -206,10 +206,12 @@ def _amounts(resources: ResourceRequirements) -> object:
     return parse_quantities(resources.requests), parse_quantities(resources.limits)
 
 
-def _skipped_workload(world: ApiState, key: WorkloadKey, workload: Workload | None, resize: _Resize) -> EntryRemark:
+def _skipped_workload(
+    api_state: ApiState, key: WorkloadKey, workload: Workload | None, resize: _Resize
+) -> EntryRemark:
     if isinstance(workload, Job) or key.kind == "GroupedJob":
         return EntryRemark(key, "", "not-patchable", "a Job's template is immutable")
-    pods = world.descendant_pods(key)
+    pods = api_state.descendant_pods(key)
     if workload and (owner := workload.metadata.controller):
         text = f"its {owner.kind} would undo a patch"
     elif not pods:

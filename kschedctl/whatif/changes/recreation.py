@@ -28,14 +28,14 @@ class _DeleteNewObject(Change):
     deletion: Delete
     manifest: TopLevel
 
-    def apply(self, world: ApiState) -> None:
-        for step in world.release_steps:
+    def apply(self, api_state: ApiState) -> None:
+        for step in api_state.release_steps:
             for objects in (step.objects, step.awaited, step.finishing):
                 objects[:] = [obj for obj in objects if obj is not self.manifest]
-        if find_object_or_none(world, self.deletion.reference) is not None:
-            self.deletion.apply(world)
+        if find_object_or_none(api_state, self.deletion.reference) is not None:
+            self.deletion.apply(api_state)
         title = f"{self.manifest.kind} {self.manifest.name}"
-        world.notes.append(DeletionNote(f"{title} is only in the manifests, so it is applied and then deleted"))
+        api_state.notes.append(DeletionNote(f"{title} is only in the manifests, so it is applied and then deleted"))
 
 
 def deleted_manifests(manifests: Sequence[TopLevel], changes: Iterable[Change]) -> dict[Change, TopLevel]:

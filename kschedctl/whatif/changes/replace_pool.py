@@ -43,15 +43,15 @@ class ReplacePool(Change):
         target = ":".join(str(part) for part in (self.node_type, self.count) if part not in ("", None))
         return f"replace-pool {self.pool}={target}".removesuffix("=")
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
         from kschedctl.simulation.state.pool_move import PoolMove  # slow to import
         from kschedctl.whatif.changes.pool_nodes import PoolNodes, zone_of
         from kschedctl.whatif.changes.pool_types import PoolTypes
 
-        self._validate(world)
-        pool = PoolNodes(world, self.pool)
-        pool_type = PoolTypes(pool.members, world.loaded.nodes, world.instance_types).get(self.node_type)
+        self._validate(api_state)
+        pool = PoolNodes(api_state, self.pool)
+        pool_type = PoolTypes(pool.members, api_state.loaded.nodes, api_state.instance_types).get(self.node_type)
         if not (zones := pool.zones_for(pool_type)):
             hint = f"The catalogue offers it in {format_names(pool_type.zones)}."
             raise UsageError(f"no zone of pool {self.pool} offers {self.node_type}", hint=hint)
@@ -70,21 +70,21 @@ class ReplacePool(Change):
             hint = f"Lower the count, or raise the limit of {pool_type.max_nodes} in the catalogue."
             raise UsageError(f"cannot add {plural(len(move.added), 'node')} of type {self.node_type}", hint=hint)
         for node in move.removed:
-            self._update(world, node, with_cordon(node, True))
-        world.pool_moves.append(move)
-        world.replacement_nodes |= {node.name for node in move.added}
+            self._update(api_state, node, with_cordon(node, True))
+        api_state.pool_moves.append(move)
+        api_state.replacement_nodes |= {node.name for node in move.added}
 
-    def waits_for(self, transition: Transition, world: Store) -> bool:
+    def waits_for(self, transition: Transition, store: Store) -> bool:
         """Move the pods once they have their new requests. Several pools move at once."""
         return transition is Transition.ROLLOUTS
 
-    def _validate(self, world: ApiState) -> None:
+    def _validate(self, api_state: ApiState) -> None:
         if self.count is None and not self.node_type:
             hint = f"Write {self.pool}=TYPE[:COUNT]. To compare types, run kschedctl plan --replace-pool {self.pool}."
             raise UsageError(f"{self}: missing node type or count", hint=hint)
         if not 0 <= (self.count or 0) <= MAX_POOL_SIZE:
             raise UsageError(f"{self}: the count must be between 0 and {MAX_POOL_SIZE}")
-        if any(move.pool == self.pool for move in world.pool_moves):
+        if any(move.pool == self.pool for move in api_state.pool_moves):
             raise UsageError(f"pool {self.pool} is replaced twice", hint=f"Write {self.pool}=TYPE:COUNT once.")
 
 

@@ -44,18 +44,18 @@ class RightSize(Change):
             source = os.fspath(self.source) if isinstance(self.source, os.PathLike) else self.source
             object.__setattr__(self, "_scans", read_krr(source))
 
-    def recommendations(self, world: ApiState) -> RightSizing:
+    def recommendations(self, api_state: ApiState) -> RightSizing:
         """Return the patches for the workloads of a cluster, and what is skipped."""
         from kschedctl.whatif.changes.recommendations import from_krr, from_vpas
 
-        return from_krr(world, self._scans) if self._scans else from_vpas(world)
+        return from_krr(api_state, self._scans) if self._scans else from_vpas(api_state)
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        right_sizing = self.recommendations(world)
+        right_sizing = self.recommendations(api_state)
         for key, operations in right_sizing.patches.items():
-            JsonPatch(str(key), operations, self.rollout).defined_at(self.place).apply(world)
-        world.right_sizings = (*world.right_sizings, right_sizing)
+            JsonPatch(str(key), operations, self.rollout).defined_at(self.place).apply(api_state)
+        api_state.right_sizings = (*api_state.right_sizings, right_sizing)
 
     def __str__(self) -> str:
         return f"right-size {'from a KRR report' if isinstance(self.source, Mapping) else self.source}"

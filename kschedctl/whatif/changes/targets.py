@@ -41,7 +41,7 @@ class RemovedNodeError(UsageError):
     """A change selects only nodes that an earlier change has removed."""
 
 
-def find_nodes(world: Store, target: str) -> list[Node]:
+def find_nodes(store: Store, target: str) -> list[Node]:
     """Return the nodes that match a target of `select_nodes`, sorted by name.
 
     The old nodes of a replaced pool count as removed, even before their move starts.
@@ -49,31 +49,31 @@ def find_nodes(world: Store, target: str) -> list[Node]:
     Raises:
         UsageError: No node matches.
     """
-    moves = world.pool_moves if isinstance(world, ApiState) else ()
+    moves = store.pool_moves if isinstance(store, ApiState) else ()
     leaving = {node.name for move in moves if not move.has_started for node in move.removed}
-    if target not in leaving and (named_node := world.find(Node, target)) is not None:
+    if target not in leaving and (named_node := store.find(Node, target)) is not None:
         return [named_node]
-    remaining = [node for node in world.nodes if node.name not in leaving]
+    remaining = [node for node in store.nodes if node.name not in leaving]
     try:
         return select_nodes(remaining, target)
     except UsageError:
-        if isinstance(world, ApiState):
-            headers = world.admission_inputs.cluster.headers if world.admission_inputs else ()
-            if not world.loaded.nodes and are_nodes_forbidden(headers):
+        if isinstance(store, ApiState):
+            headers = store.admission_inputs.cluster.headers if store.admission_inputs else ()
+            if not store.loaded.nodes and are_nodes_forbidden(headers):
                 raise forbidden_nodes_error() from None
-            _reject_removed_nodes(world, target, {node.name for node in remaining})
+            _reject_removed_nodes(store, target, {node.name for node in remaining})
         raise
 
 
-def _reject_removed_nodes(world: ApiState, target: str, remaining: Container[str]) -> None:
+def _reject_removed_nodes(api_state: ApiState, target: str, remaining: Container[str]) -> None:
     """Raise a more helpful error than "not found" if the target matched nodes before the changes."""
-    removed_nodes = [node for node in world.loaded.nodes if node.name not in remaining]
+    removed_nodes = [node for node in api_state.loaded.nodes if node.name not in remaining]
     try:
         names = [node.name for node in select_nodes(removed_nodes, target)]
     except UsageError:
         return
     hint = "Changes apply in order. Select a node that is left."
-    for move in world.pool_moves:
+    for move in api_state.pool_moves:
         if move.nodes and any(node.name in names for node in move.removed):
             hint = f"After its replacement, pool {move.pool} has {format_names([node.name for node in move.nodes])}."
     if names == [target]:
@@ -83,7 +83,7 @@ def _reject_removed_nodes(world: ApiState, target: str, remaining: Container[str
     )
 
 
-def find_nodes_to_drain(world: ApiState, *names_or_selectors: str, together: bool = True) -> list[Node]:
+def find_nodes_to_drain(api_state: ApiState, *names_or_selectors: str, together: bool = True) -> list[Node]:
     """Like `find_nodes`, for several targets.
 
     If the nodes are drained `together`, a selector skips those that the simulation added, which are meant to take
@@ -94,13 +94,13 @@ def find_nodes_to_drain(world: ApiState, *names_or_selectors: str, together: boo
     """
     selected_nodes: dict[str, Node] = {}
     for name_or_selector in names_or_selectors:
-        nodes = matching_nodes = find_nodes(world, name_or_selector)
+        nodes = matching_nodes = find_nodes(api_state, name_or_selector)
         is_selector = len(nodes) > 1 or match_node_name([nodes[0].name], name_or_selector) is None
         if together and is_selector:
             nodes = [
                 node
                 for node in matching_nodes
-                if world.loaded.find(Node, node.name) or node.name in world.replacement_nodes
+                if api_state.loaded.find(Node, node.name) or node.name in api_state.replacement_nodes
             ]
         if not nodes:
             hint = f"A selector never drains added nodes. Select them by name, such as {matching_nodes[0].name}."
@@ -109,7 +109,7 @@ def find_nodes_to_drain(world: ApiState, *names_or_selectors: str, together: boo
     return list(selected_nodes.values())
 
 
-def find_object(world: Store, reference: str, namespace: str = DEFAULT_NAMESPACE) -> TopLevel:
+def find_object(store: Store, reference: str, namespace: str = DEFAULT_NAMESPACE) -> TopLevel:
     """Find an object by a name that `match_reference` accepts. A node's name may be shortened.
 
     Raises:
@@ -121,14 +121,14 @@ def find_object(world: Store, reference: str, namespace: str = DEFAULT_NAMESPACE
     as_written = ResolvedReference(*[namespace, *reference_parts][-3:])
     kind = find_kind(as_written.kind)
     if kind is not None and kind.type is Node:
-        node_name = match_node_name([node.name for node in world.nodes], as_written.name)
-        return find_exact_object(world, ResolvedReference("", "node", node_name or as_written.name))
-    if kind is not None and (api_object := world.find(kind.type, as_written.name, as_written.namespace)):
+        node_name = match_node_name([node.name for node in store.nodes], as_written.name)
+        return find_exact_object(store, ResolvedReference("", "node", node_name or as_written.name))
+    if kind is not None and (api_object := store.find(kind.type, as_written.name, as_written.namespace)):
         return api_object
-    return find_exact_object(world, match_reference(reference, namespace, lambda: world.objects) or as_written)
+    return find_exact_object(store, match_reference(reference, namespace, lambda: store.objects) or as_written)
 
 
-def find_exact_object(world: Store, reference: ResolvedReference) -> TopLevel:
+def find_exact_object(store: Store, reference: ResolvedReference) -> TopLevel:
     """Find the object with this kind and name.
 
     Raises:
@@ -137,17 +137,17 @@ def find_exact_object(world: Store, reference: ResolvedReference) -> TopLevel:
     kind = find_kind(reference.kind)
     if kind is None:
         known_kinds = sorted({known_kind.kind for known_kind in KINDS})
-        namesakes = (obj for obj in world.objects if (obj.namespace, obj.name) == (reference.kind, reference.name))
+        namesakes = (obj for obj in store.objects if (obj.namespace, obj.name) == (reference.kind, reference.name))
         choices = " or ".join(sorted(str(ResolvedReference.of(obj)) for obj in namesakes))
         kind_hint = f"Add the kind: {choices}." if choices else did_you_mean(reference.kind, known_kinds)
         raise UsageError(f"{reference.kind!r} is not a supported resource type", hint=kind_hint)
     namespace = reference.namespace if kind.namespaced else ""
-    api_object = world.find(kind.type, reference.name, namespace)
+    api_object = store.find(kind.type, reference.name, namespace)
     if api_object is None:
         namespace_suffix = f" in namespace {reference.namespace}" if kind.namespaced else ""
-        hint = _not_found_hint(reference.name, kind.kind.lower(), world.all(kind.type))
+        hint = _not_found_hint(reference.name, kind.kind.lower(), store.all(kind.type))
         message = f"{kind.kind} {reference.name} not found{namespace_suffix}"
-        if isinstance(world, ApiState) and world.loaded.find(kind.type, reference.name, namespace):
+        if isinstance(store, ApiState) and store.loaded.find(kind.type, reference.name, namespace):
             raise UsageError(f"{message}, because an earlier change removed it", hint="Changes apply in order.")
         raise UsageError(message, hint=hint)
     return api_object
@@ -161,9 +161,9 @@ def find_object_or_none(store: Store, reference: str, namespace: str = DEFAULT_N
         return None
 
 
-def object_exists(world: Store, reference: str) -> bool:
+def object_exists(store: Store, reference: str) -> bool:
     """Return whether a reference is valid and its object exists."""
-    return find_object_or_none(world, reference) is not None
+    return find_object_or_none(store, reference) is not None
 
 
 def _not_found_hint(name: str, kind: str, objects: Sequence[TopLevel]) -> str | None:

@@ -12,13 +12,13 @@ from kschedctl.objects.pod import Pod
 from kschedctl.simulation.state.api_state import ApiState
 
 
-def write_request(world: ApiState, obj: TopLevel, old: TopLevel | None, **fields: Any) -> AdmissionRequest:
+def write_request(api_state: ApiState, obj: TopLevel, old: TopLevel | None, **fields: Any) -> AdmissionRequest:
     """Like `AdmissionRequest.write`, with the quota usage that the manifests and earlier changes leave."""
     kind = type(obj)
-    if kind is not Pod and any(quota.namespace == obj.namespace for quota in world.all(ResourceQuota)):
+    if kind is not Pod and any(quota.namespace == obj.namespace for quota in api_state.all(ResourceQuota)):
         loaded, current = (
             {other.name: other for other in store.all(kind) if other.namespace == obj.namespace}
-            for store in (world.loaded, world)
+            for store in (api_state.loaded, api_state)
         )
         usage = ObjectUsage(loaded.values())
         for name in loaded.keys() | current.keys():

@@ -82,67 +82,67 @@ class Finish(Change):
 
         return [motion for motion in self.motions if not is_part(motion)]
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        world.lingering.update(self.lingering)
-        self.first_attempts.apply(world)
-        world.never_ready = frozenset(motion.subject for motion in self.stalled)
+        api_state.lingering.update(self.lingering)
+        self.first_attempts.apply(api_state)
+        api_state.never_ready = frozenset(motion.subject for motion in self.stalled)
         resumed = {motion.subject: motion for motion in (*self.motions, *self.stalled) if motion.resumes_controller}
         # Namespaces and Jobs take their pods with them, and a node may be drained only of what is left.
         for motion in sorted(self.motions, key=lambda motion: (motion.subject.kind == "Pod", -motion.kind.value)):
             _, namespace, name = motion.subject
             if motion.kind is MotionKind.EVICTION:
-                _replace_elsewhere(world, world.find(Node, name), motion.pods, resumed, self.soon)
-            elif not motion.resumes_controller and (obj := world.find(type(motion.target), name, namespace)):
-                self._finish(world, motion, obj, resumed)
+                _replace_elsewhere(api_state, api_state.find(Node, name), motion.pods, resumed, self.soon)
+            elif not motion.resumes_controller and (obj := api_state.find(type(motion.target), name, namespace)):
+                self._finish(api_state, motion, obj, resumed)
         for key, motion in resumed.items():
-            if (workload := world.ownership.workload(key)) is None:
+            if (workload := api_state.ownership.workload(key)) is None:
                 continue
             if motion.is_unseen:
-                old_pods = tuple(world.pods_of(workload))
-                world.deployed[key] = AppliedWorkload(RolloutMode.ROLLING, workload, old_pods, rolls=True)
-            resume_controller(world, workload)
+                old_pods = tuple(api_state.pods_of(workload))
+                api_state.deployed[key] = AppliedWorkload(RolloutMode.ROLLING, workload, old_pods, rolls=True)
+            resume_controller(api_state, workload)
 
-    def _finish(self, world: ApiState, motion: Motion, obj: TopLevel, resumed: Container[WorkloadKey]) -> None:
+    def _finish(self, api_state: ApiState, motion: Motion, obj: TopLevel, resumed: Container[WorkloadKey]) -> None:
         match motion.kind, obj:
             case MotionKind.RECOUNT, _:
-                world.put(motion.target)
+                api_state.put(motion.target)
             case MotionKind.RECOVERY, Pod():
-                world.put(_as_ready(obj))
+                api_state.put(_as_ready(obj))
             case MotionKind.NEW_NODE, Node():
-                _make_ready(world, obj)
+                _make_ready(api_state, obj)
             case MotionKind.DRAIN, Node():
-                for pod in world.pods_on([obj.name]):
+                for pod in api_state.pods_on([obj.name]):
                     if is_recreated(pod) and not (is_daemon_set_pod(pod) or pod.is_terminating):
-                        world.evict_pod(pod)
+                        api_state.evict_pod(pod)
             case MotionKind.JOB, Job():
-                world.freed_by.update(dict.fromkeys(map(pod_key, world.pods_of(obj)), FreedBy.COMPLETION))
-                delete_workload(world, obj)
+                api_state.freed_by.update(dict.fromkeys(map(pod_key, api_state.pods_of(obj)), FreedBy.COMPLETION))
+                delete_workload(api_state, obj)
             case _, Namespace():
-                self._empty_namespace(world, obj.name)
+                self._empty_namespace(api_state, obj.name)
             case _, Node():
-                remove_nodes(world, [obj])
+                remove_nodes(api_state, [obj])
             case _, Pod() if motion.is_final or obj.is_terminal:
-                world.delete_pod(obj)
-            case _, Pod() if any(key in resumed for key in world.ownership.owner_chain(obj)):
-                world.delete_pod(obj)  # its controller goes on, and creates what it then lacks
+                api_state.delete_pod(obj)
+            case _, Pod() if any(key in resumed for key in api_state.ownership.owner_chain(obj)):
+                api_state.delete_pod(obj)  # its controller goes on, and creates what it then lacks
             case _, Pod():
-                world.evict_pod(obj)
+                api_state.evict_pod(obj)
             case _ if isinstance(obj, WORKLOAD_TYPES):
-                delete_workload(world, obj)
+                delete_workload(api_state, obj)
             case _:
-                world.drop(obj)
+                api_state.drop(obj)
 
-    def _empty_namespace(self, world: ApiState, name: str) -> None:
+    def _empty_namespace(self, api_state: ApiState, name: str) -> None:
         """Delete what is in a namespace. The Namespace stays, so that nothing can be created in it."""
-        contents = [obj for obj in world.objects if obj.metadata.namespace == name and type(obj) is not CoreEvent]
+        contents = [obj for obj in api_state.objects if obj.metadata.namespace == name and type(obj) is not CoreEvent]
         has_held_pods = any(type(obj) is Pod and is_held(self.records, obj) for obj in contents)
         for obj in contents:
             if type(obj) is Pod:
                 if not is_held(self.records, obj):
-                    world.delete_pod(obj, reason=FreedBy.DELETION)
+                    api_state.delete_pod(obj, reason=FreedBy.DELETION)
             elif isinstance(obj, WORKLOAD_TYPES) or not has_held_pods:
-                world.drop(obj)
+                api_state.drop(obj)
 
 
 def _as_ready(pod: Pod) -> Pod:
@@ -155,33 +155,33 @@ def _as_ready(pod: Pod) -> Pod:
 
 
 def _replace_elsewhere(
-    world: ApiState, node: Node | None, pods: Sequence[Key], resumed: Container[WorkloadKey], soon: float
+    api_state: ApiState, node: Node | None, pods: Sequence[Key], resumed: Container[WorkloadKey], soon: float
 ) -> None:
     """Remove pods at once, even those that are stuck terminating. No replacement goes to a node that is down."""
     is_down = node is not None and node.is_down
     if node and is_down:
-        world.put(replace(node, spec=replace(node.spec, unschedulable=True)))
-    for pod in filter(None, map(world.pod, pods)):
-        is_kept = Lingering.KEEPS_CAPACITY in world.lingering.get(pod_key(pod), Lingering(0))
-        if is_kept and not pod.is_terminating and world.workload_of(pod) in resumed:
+        api_state.put(replace(node, spec=replace(node.spec, unschedulable=True)))
+    for pod in filter(None, map(api_state.pod, pods)):
+        is_kept = Lingering.KEEPS_CAPACITY in api_state.lingering.get(pod_key(pod), Lingering(0))
+        if is_kept and not pod.is_terminating and api_state.workload_of(pod) in resumed:
             # A rollout that finishes here at once would delete the replacement, which really stays as long.
-            del world.lingering[pod_key(pod)]
-            world.put(stand_in_for(replace(pod, spec=replace(pod.spec, node_name=""))))
-            world.delete_pod(pod, reason=FreedBy.EVICTION)
+            del api_state.lingering[pod_key(pod)]
+            api_state.put(stand_in_for(replace(pod, spec=replace(pod.spec, node_name=""))))
+            api_state.delete_pod(pod, reason=FreedBy.EVICTION)
             continue
-        world.evict_pod(replace(pod, metadata=replace(pod.metadata, deletion_timestamp=None)))
-        keeps_quota = is_down and outlasts_eviction_in_quota(world, pod, soon)
-        if keeps_quota and not is_replaced_after_termination(pod, world.find):
-            world.put(stand_in_for(pod))
+        api_state.evict_pod(replace(pod, metadata=replace(pod.metadata, deletion_timestamp=None)))
+        keeps_quota = is_down and outlasts_eviction_in_quota(api_state, pod, soon)
+        if keeps_quota and not is_replaced_after_termination(pod, api_state.find):
+            api_state.put(stand_in_for(pod))
 
 
-def _make_ready(world: ApiState, node: Node) -> None:
+def _make_ready(api_state: ApiState, node: Node) -> None:
     """Do what the agents of a new node do once they run."""
     taints = tuple(taint for taint in node.spec.taints if not is_status_taint(taint.key))
-    world.put(replace(node, spec=replace(node.spec, taints=taints), status=replace(node.status, conditions=())))
-    for pod in world.pods_on([node.name]):
+    api_state.put(replace(node, spec=replace(node.spec, taints=taints), status=replace(node.status, conditions=())))
+    for pod in api_state.pods_on([node.name]):
         if not (is_ready(pod) or pod.is_terminating):
-            world.put(_as_ready(pod))
+            api_state.put(_as_ready(pod))
 
 
 class FinishedCluster(Struct, frozen=True):

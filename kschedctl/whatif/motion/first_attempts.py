@@ -49,11 +49,11 @@ class FirstAttempts(Change):
         victims = (pod_key(each.pod) for each in result.evictions if each.preemptor in preemptors)
         return cls(tuple(places.nodes.items()), tuple(victims))
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        KeepPlaces(dict(self.places)).apply(world)
-        for pod in filter(None, map(world.pod, self.victims)):
-            world.evict_pod(pod, origin=PodOrigin.PREEMPTED)
+        KeepPlaces(dict(self.places)).apply(api_state)
+        for pod in filter(None, map(api_state.pod, self.victims)):
+            api_state.evict_pod(pod, origin=PodOrigin.PREEMPTED)
 
 
 @dataclass(frozen=True)
@@ -62,9 +62,9 @@ class BindFirst(Change):
 
     attempts: FirstAttempts
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        self.attempts.apply(world)
+        self.attempts.apply(api_state)
         for key, node in self.attempts.places:
-            if pod := world.pod(key):
-                world.put(replace(pod, spec=replace(pod.spec, node_name=node), status=PodStatus("Running")))
+            if pod := api_state.pod(key):
+                api_state.put(replace(pod, spec=replace(pod.spec, node_name=node), status=PodStatus("Running")))

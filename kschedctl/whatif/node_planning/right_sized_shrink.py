@@ -54,10 +54,10 @@ class _SkipNextRuns(Assumption):
 
     applied: frozenset[tuple[str, str, str]]
 
-    def apply(self, world: ApiState) -> None:
-        for key in (key for right_sizing in world.right_sizings for key in right_sizing.patches):
+    def apply(self, api_state: ApiState) -> None:
+        for key in (key for right_sizing in api_state.right_sizings for key in right_sizing.patches):
             if key.kind == "CronJob" and key not in self.applied:
-                world.deployed.pop(key, None)
+                api_state.deployed.pop(key, None)
 
 
 def shrink_right_sized(

@@ -266,6 +266,6 @@ class Refusals(Controller):
     def __init__(self, reasons: Mapping[WorkloadKey, BlockReason]) -> None:
         self._reasons = reasons
 
-    def admit_pod(self, pod: Pod, world: ApiState) -> Pod | BlockReason:
+    def admit_pod(self, pod: Pod, api_state: ApiState) -> Pod | BlockReason:
         """See `Controller.admit_pod`."""
-        return self._reasons.get(world.workload_of(pod), pod)
+        return self._reasons.get(api_state.workload_of(pod), pod)

@@ -122,17 +122,17 @@ def test_explain_imports_nothing_that_it_does_not_use(module):
 @pytest.mark.parametrize(
     ("package", "allowed"),
     [
-        ("kueue", set()),
+        ("control_plane.kueue", set()),
         (
-            "causes",
+            "diagnosis.causes",
             {"base", "naming", "reasons", "resources", "resources.request_parts", "steps.suspect"}
             | {"steps", "steps.costs", "steps.edits", "steps.fix_keys", "steps.kinds", "steps.step"},
         ),
-        ("advice", {"best_effort", "fix", "search_limits"}),
+        ("diagnosis.advice", {"best_effort", "fix", "search_limits"}),
         ("live", set()),
         ("parallel", set()),
-        ("autoscaling", {"cluster_autoscaler", "cluster_autoscaler.detection", "results", "settings"}),
-        ("scheduler.plugins.queueing_hints", set()),
+        ("control_plane.autoscaling", {"cluster_autoscaler", "cluster_autoscaler.detection", "results", "settings"}),
+        ("control_plane.scheduler.plugins.queueing_hints", set()),
         ("simulation.controllers", {"controller", "gate_owners", "kueue", "registry"}),
         ("whatif.capacity", set()),
         ("whatif.disruption", set()),

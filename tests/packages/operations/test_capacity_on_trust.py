@@ -401,8 +401,8 @@ def test_shortcut_without_a_reason_causes_no_pass(monkeypatch, replicas, expecte
 def test_change_of_a_program_is_a_reason():
     @dataclass
     class DeleteEngine:
-        def apply(self, world):
-            Forgetful().reconcile(world)
+        def apply(self, api_state):
+            Forgetful().reconcile(api_state)
 
     ask("simulate", [*WEB, *FIVE], [web(6)])
     question = kschedctl.SimulationQuestion(manifests=["release.json"], changes=[DeleteEngine()])

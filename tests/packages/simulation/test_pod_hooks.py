@@ -23,19 +23,19 @@ HELD = BlockReason(Stage.HOLD, "queued", QUEUE, "no free slot")
 
 
 class Holds(Controller):
-    def admit_pod(self, pod, world):
+    def admit_pod(self, pod, api_state):
         return HELD
 
 
 class Refuses(Controller):
-    def admit_pod(self, pod, world):
+    def admit_pod(self, pod, api_state):
         return replace(HELD, stage=Stage.CREATE)
 
 
 class PinsToMissingPool(Controller):
     selector = (("pool", "missing"),)
 
-    def admit_pod(self, pod, world):
+    def admit_pod(self, pod, api_state):
         return replace(pod, spec=replace(pod.spec, node_selector=dict(self.selector)))
 
 
@@ -44,7 +44,7 @@ class PinsToB(PinsToMissingPool):
 
 
 class Allows(Controller):
-    def admit_pod(self, pod, world):
+    def admit_pod(self, pod, api_state):
         return pod
 
 
@@ -60,7 +60,7 @@ class Releases(Controller):
     def __init__(self):
         self.released = set()
 
-    def admit_pod(self, pod, world):
+    def admit_pod(self, pod, api_state):
         return pod if pod_key(pod) in self.released else HELD
 
     def on_idle(self, api_state):
@@ -73,13 +73,13 @@ class Releases(Controller):
 class ThreeSlots(Controller):
     """Holds a pod while three others exist."""
 
-    def admit_pod(self, pod, world):
-        existing = [other for other in world.pods_in("default") if pod_key(other) not in world.uncreated_pods]
+    def admit_pod(self, pod, api_state):
+        existing = [other for other in api_state.pods_in("default") if pod_key(other) not in api_state.uncreated_pods]
         return pod if len(existing) < 3 else HELD
 
 
 class HoldsSmallPods(Controller):
-    def admit_pod(self, pod, world):
+    def admit_pod(self, pod, api_state):
         return pod if pod.spec.containers[0].resources.requests["cpu"] == "5" else HELD
 
 

@@ -17,8 +17,8 @@ from tests.support.whatif import made, node, placements, pod, replica, run, work
 class ToyAutoscaler(Controller):
     """Adds one node when a pod is pending."""
 
-    def wanted(self, world):
-        return any(task.pending for task in world.tracked_pods)
+    def wanted(self, api_state):
+        return any(task.pending for task in api_state.tracked_pods)
 
     def on_idle(self, api_state):
         if api_state.find(Node, "spare") or not self.wanted(api_state):
@@ -30,7 +30,7 @@ class ToyAutoscaler(Controller):
 class SpareNode(ToyAutoscaler):
     """Adds it in any case. `capacity` and `plan --shrink` start from a cluster without pending pods."""
 
-    def wanted(self, world):
+    def wanted(self, api_state):
         return True
 
 
@@ -109,6 +109,6 @@ def test_node_added_during_a_run_gets_its_daemon_set_pods(register):
 
 
 def test_controller_that_never_converges_is_an_error(register):
-    register(type("Restless", (Controller,), {"on_idle": lambda self, world: True}))
+    register(type("Restless", (Controller,), {"on_idle": lambda self, api_state: True}))
     with pytest.raises(EndlessError, match="still changing"):
         run(FULL)

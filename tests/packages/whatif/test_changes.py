@@ -75,13 +75,13 @@ PODS = [
     ],
 )
 def test_each_node_change_moves_loses_or_keeps_the_expected_pods(change, moved, lost, left):
-    world = ApiState(objects(NODES, PODS))
-    change.apply(world)
-    DaemonSetController().reconcile(world)
+    api_state = ApiState(objects(NODES, PODS))
+    change.apply(api_state)
+    DaemonSetController().reconcile(api_state)
 
-    assert [task.pod.name for task in world.tracked_pods] == moved
-    assert sorted(p.name for p in world.lost_pods) == lost
-    assert [p.name for p in world.pods if p.spec.node_name == "n1" and not p.is_terminating] == left
+    assert [task.pod.name for task in api_state.tracked_pods] == moved
+    assert sorted(p.name for p in api_state.lost_pods) == lost
+    assert [p.name for p in api_state.pods if p.spec.node_name == "n1" and not p.is_terminating] == left
 
 
 def test_drain_moves_replicas_to_another_node_and_loses_bare_pods():
@@ -341,9 +341,9 @@ def test_nodes_are_found_by_name_wildcard_or_label_selector(selector, names):
     ],
 )
 def test_missing_or_invalid_change_target_gives_an_error_and_hint(change, message, hint):
-    world = ApiState(objects(NODES, WEB))
+    api_state = ApiState(objects(NODES, WEB))
     with pytest.raises(UsageError, match=message) as error:
-        change.apply(world)
+        change.apply(api_state)
     if hint:
         assert hint in (error.value.hint or "")
 

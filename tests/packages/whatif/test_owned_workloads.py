@@ -92,6 +92,6 @@ def expected_pods(cluster: list[Data], app: str) -> int:
         "metadata": {"name": "budget"},
         "spec": {"selector": {"matchLabels": {"app": app}}, "maxUnavailable": "50%"},
     }
-    world = ApiState(objects([*cluster, budget]))
-    (result,) = DisruptionBudgets(world).of(world.pods[0])
+    api_state = ApiState(objects([*cluster, budget]))
+    (result,) = DisruptionBudgets(api_state).of(api_state.pods[0])
     return result.expected_pods

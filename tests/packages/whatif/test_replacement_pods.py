@@ -71,12 +71,12 @@ def test_preemption_results_match_recordings_from_a_real_cluster(folder, tmp_pat
     loaded = session(
         load([str(slow)]).objects, tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM, score_single=False
     )
-    world = simulate(
+    api_state = simulate(
         loaded, loaded.scheduler.options, SimulationSpec(load([str(folder / "release.json")]).objects)
     ).api_state
     real = json.loads((folder / "real.json").read_text())["after"]
     for app, expected in real.items():
-        pods = [made for made in world.pods if made.metadata.labels["app"] == app]
+        pods = [made for made in api_state.pods if made.metadata.labels["app"] == app]
         placed = Counter(made.spec.node_name for made in pods if made.spec.node_name)
         assert sorted(placed.values()) == sorted(expected["nodes"].values())  # ties are broken at random
         assert sum(not made.spec.node_name for made in pods) == expected["pending"]

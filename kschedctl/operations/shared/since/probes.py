@@ -51,16 +51,16 @@ class _NewPods(Change):
     restarted: Sequence[WorkloadKey] = ()
     sampled: Sequence[WorkloadKey] = ()
 
-    def apply(self, world: ApiState) -> None:
+    def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
-        pods = [pod for pod in world.pods_on([""]) if world.workload_of(pod) in self.retried]
-        pods += (pod for key in self.sampled for pod in world.descendant_pods(key)[-1:] if pod.spec.node_name)
+        pods = [pod for pod in api_state.pods_on([""]) if api_state.workload_of(pod) in self.retried]
+        pods += (pod for key in self.sampled for pod in api_state.descendant_pods(key)[-1:] if pod.spec.node_name)
         for pod in pods:
             if is_recreated(pod) and not pod.is_terminating:
-                world.evict_pod(pod)
-        for workload in map(world.ownership.workload, self.restarted):
+                api_state.evict_pod(pod)
+        for workload in map(api_state.ownership.workload, self.restarted):
             if isinstance(workload, ROLLOUT_KINDS):
-                apply_object(world, with_changed_template(workload))
+                apply_object(api_state, with_changed_template(workload))
 
 
 class SimulationProbe:

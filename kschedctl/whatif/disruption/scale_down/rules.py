@@ -38,7 +38,7 @@ _ELIGIBILITY_CODES: Final = (BlockerCode.DISABLED, BlockerCode.UTILIZATION, Bloc
 
 
 class ScaleDownRules:
-    """The scale-down rules for a world whose scheduler cache is up to date."""
+    """The scale-down rules for an API state whose scheduler cache is up to date."""
 
     def __init__(self, api_state: ApiState) -> None:
         assert api_state.session is not None

@@ -71,9 +71,9 @@ def after_each_step(cluster, found: ConsolidationResult) -> Session:
             closed = [Cordon(other) for other in going if any(n.name == other for n in now.cluster.nodes.objects)]
             plan = drain(now, OPTIONS, [name], changes=closed)
             assert plan.succeeds, name
-            world = ApiState(plan.simulator.objects())
-            remove_nodes(world, [n for n in world.all(Node) if n.name == name])
-            now = now.with_objects(world.objects, OPTIONS)
+            api_state = ApiState(plan.simulator.objects())
+            remove_nodes(api_state, [n for n in api_state.all(Node) if n.name == name])
+            now = now.with_objects(api_state.objects, OPTIONS)
     return now
 
 

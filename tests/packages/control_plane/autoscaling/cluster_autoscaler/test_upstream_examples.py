@@ -34,7 +34,7 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
 GPU = "nvidia.com/gpu"
 
 
-def world_of(*items):
+def api_state_of(*items):
     write_list("cluster.json", items)
     return Simulator.attach(Cluster.load("cluster.json").session).api_state
 
@@ -53,9 +53,9 @@ def pods(count, name="p", **more):
 
 def round_of(pools, classes, *flags, more=()):
     members = [obj for _, objects in pools for obj in objects]
-    world = world_of(status(*(entry for entry, _ in pools)), deployment(*flags), *members, *more)
-    records = [[enter(world.session, data) for data in equivalent] for equivalent in classes]
-    return ScaleUpRound(discover_autoscaler(world), world.autoscaling, trial_cluster(world), records)
+    api_state = api_state_of(status(*(entry for entry, _ in pools)), deployment(*flags), *members, *more)
+    records = [[enter(api_state.session, data) for data in equivalent] for equivalent in classes]
+    return ScaleUpRound(discover_autoscaler(api_state), api_state.autoscaling, trial_cluster(api_state), records)
 
 
 def estimates(options):
@@ -78,14 +78,14 @@ def added(nodes):
 )
 def test_binpacking_estimator_packs_pods_like_upstream(template, max_nodes, count, requests, constraints, expected):
     """TestBinpackingEstimate."""
-    world = world_of(node("old", "a", cpu="100m", memory="100Mi", pods="10"))
+    api_state = api_state_of(node("old", "a", cpu="100m", memory="100Mi", pods="10"))
     shape = made(node("new", "b", cpu=template[0], memory=template[1], pods="10"))
     new = NewNode(autoscaler=AutoscalerName.CLUSTER_AUTOSCALER, pool="g", node=shape, pods=())
     pending = pods(count, cpu=requests[0], memory=requests[1], labels={"app": "web"}, **constraints)
-    records = [enter(world.session, data) for data in pending]
-    nodes = estimate_nodes(trial_cluster(world), new, [records], max_nodes, AutoscalerBehavior())
+    records = [enter(api_state.session, data) for data in pending]
+    nodes = estimate_nodes(trial_cluster(api_state), new, [records], max_nodes, AutoscalerBehavior())
     assert list(map(len, nodes)) == expected
-    assert world.session.cluster.nodes.names == [n.name for n in world.nodes] == ["old"]
+    assert api_state.session.cluster.nodes.names == [n.name for n in api_state.nodes] == ["old"]
 
 
 @pytest.mark.parametrize(
@@ -237,12 +237,12 @@ def test_not_triggered_event_counts_node_groups_per_reason():
 def test_node_utilization_ignores_daemon_set_pods_if_configured(daemons, expected):
     """TestCalculate."""
     size = {"on": "n", "cpu": "100m", "memory": "200000"}
-    world = world_of(
+    api_state = api_state_of(
         deployment("--ignore-daemonsets-utilization", "--scale-down-utilization-threshold=0.1"),
         node("n", cpu="2", memory="2000000"),
         replica("idle", "n"),
         *pods(2, **size),
         *pods(daemons, "daemon", owner=controlled("DaemonSet", "agent"), **size),
     )
-    blocker = ScaleDownRules(world).explain_each(world.nodes[:1])[0].blockers[0]
+    blocker = ScaleDownRules(api_state).explain_each(api_state.nodes[:1])[0].blockers[0]
     assert (blocker.code, blocker.subject, blocker.value) == ("utilization", "memory", expected)
