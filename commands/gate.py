@@ -73,7 +73,7 @@ class _GateCommand(OrderedCommand):
             return super().parse_args(ctx, args)
         from .helm_plugin import USAGE, parse_helm_command
 
-        if not args[1:] or not {"-h", "--help"}.isdisjoint(args):
+        if len(args) <= 1 or not {"-h", "--help"}.isdisjoint(args):
             typer.echo(USAGE)
             raise typer.Exit
         options = [flag for param in self.params if not getattr(param, "is_flag", True) for flag in param.opts]

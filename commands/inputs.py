@@ -122,7 +122,7 @@ def load_clusters(
         item.check()  # reject a bad configuration before the slow cluster read
     options = replace(scheduling_options(scheduler, every_failure=every_failure, jobs=jobs), timings=timings)
     with_autoscaling = _autoscaling_setup(scheduler)
-    if cluster.earlier_snapshot and versions[1:]:
+    if cluster.earlier_snapshot and len(versions) > 1:
         raise UsageError("--since accepts only one --kubernetes-version")
     earlier = _load_earlier(cluster.earlier_snapshot, config_per_version[0], observer)
     loaded_objects, cluster_sources, connection = _load_objects(

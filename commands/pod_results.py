@@ -101,7 +101,7 @@ def print_pod_results(
             pod_report if index < MAX_REPORTS else pod_report.outline() for index, pod_report in enumerate(report_list)
         ]
         with progress_observer(report) as observer:
-            if reports[1:] and any(pod_report.verdict == "no" for pod_report in reports):
+            if len(reports) > 1 and any(pod_report.verdict == "no" for pod_report in reports):
                 announce_verdict("no", observer)
             chunks = one_screen(write_report, reports, display, find_fixes)
     else:
@@ -132,9 +132,11 @@ def _overviews(
     """Return what precedes the reports. Building an overview raises any error before output starts."""
     stuck = selection.stuck
     failures = [named for named in named_reports if isinstance(named, Explanation) and named.verdict == "no"]
-    if not (failures[1:] or (stuck is not None and stuck.has_several_causes)):
+    if not (len(failures) > 1 or (stuck is not None and stuck.has_several_causes)):
         return (
-            [_pending_overview(selection.requests, headline)] if selection.pending and selection.requests[1:] else []
+            [_pending_overview(selection.requests, headline)]
+            if selection.pending and len(selection.requests) > 1
+            else []
         )
     is_quiet_terminal = report.quiet and report.output in (Format.TABLE, Format.WIDE)
     if is_quiet_terminal or report.output in (Format.JSON, Format.YAML, Format.NAME):
@@ -156,7 +158,7 @@ def _preemption_overviews(
 ) -> list[ReportDocument]:
     """Start the longer formats with the table of the default view, if that has one."""
     is_long_format = report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML) and not report.quiet
-    if not (is_long_format and selection.pending and selection.requests[1:]):
+    if not (is_long_format and selection.pending and len(selection.requests) > 1):
         return []
     from kschedctl.reports.preempt.several import preemption_summary
 

@@ -255,7 +255,7 @@ def since_sentences(caveats: Iterable[Caveat]) -> list[str]:
     """Say which changes `--since` blames. If one workload needs several to fail, say which of them to undo."""
     notes = _blaming_notes(caveats)
     changes = list(map(_change_sentence, _stated_changes(notes)))
-    counts = [as_sentence(note.message) for note in notes[:1] if note.settings[1:]]
+    counts = [as_sentence(note.message) for note in notes[:1] if len(note.settings) > 1]
     effects = [sentence for note in notes[:1] for sentence in note.evidence]
     return [*changes, *effects[:_MAX_CHANGE_ROWS], *counts]
 

@@ -38,7 +38,7 @@ def kubeconfig_assignment(files: Sequence[str]) -> str:
 
 def command_prefix(cluster: ClusterSummary) -> str:
     """Return what precedes a command if a cluster was read with several files, since `--kubeconfig` takes one."""
-    return kubeconfig_assignment(cluster.kubeconfig_files) if cluster.kubeconfig_files[1:] else ""
+    return kubeconfig_assignment(cluster.kubeconfig_files) if len(cluster.kubeconfig_files) > 1 else ""
 
 
 def with_context(command: str, cluster: ClusterSummary | None) -> str:

@@ -26,8 +26,8 @@ def _outage_by_node(nodes: Sequence[Node]) -> dict[str, str]:
     groups = group_pairs((group, node) for node in nodes for group in _groups_of(node))
     outages: dict[str, str] = {}
     for group, members in sorted(groups.items(), key=lambda item: -len(item[1])):
-        if members[1:] and all(node.is_down for node in members):
-            count = f"all {len(members):,}" if members[2:] else "both"
+        if len(members) > 1 and all(node.is_down for node in members):
+            count = f"all {len(members):,}" if len(members) > 2 else "both"
             for node in members:
                 outages.setdefault(node.name, f"{count} nodes of {group} are down")
     return outages

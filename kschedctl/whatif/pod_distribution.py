@@ -151,7 +151,9 @@ def has_pod_affinity(pod: Pod) -> bool:
 
 def uneven_distribution(store: Store, pods: Sequence[Pod]) -> PodDistribution | None:
     """Return the worst way in which the bound pods of one revision are uneven, or None if they are even."""
-    if not pods or not (pods[1:] or pods[0].spec.topology_spread_constraints):  # a constraint may count other pods
+    if not pods or not (
+        len(pods) > 1 or pods[0].spec.topology_spread_constraints
+    ):  # a constraint may count other pods
         return None
     uneven = [distribution for distribution in _distributions(store, pods) if distribution.is_uneven]
     return max(uneven, key=lambda distribution: distribution.needs_attention, default=None)
@@ -178,7 +180,7 @@ def _candidate_nodes(store: Store, pods: Sequence[Pod]) -> list[Node]:
     sample = replace(pods[0], spec=replace(pods[0].spec, volumes=()))
     all_nodes = store.nodes
     names = own_nodes(sample, all_nodes, store.find).names.union(pod.spec.node_name for pod in pods)
-    if len(names) == 1 and pods[1:]:
+    if len(names) == 1 and len(pods) > 1:
         return [node for node in all_nodes if node.name in names or not is_system_node(node)]
     return [node for node in all_nodes if node.name in names]
 

@@ -32,7 +32,7 @@ def report_document(report: ReportObject, context: DocumentContext = _NO_CONTEXT
 
 def joint_document(reports: Sequence[Any], context: DocumentContext, find_fixes: FixFinder) -> ReportDocument | None:
     """Lay out several reports on pods as one screen. Return None if each report has its own."""
-    kinds = {report.kind for report in reports} if reports[1:] else set()
+    kinds = {report.kind for report in reports} if len(reports) > 1 else set()
     if kinds == {"Explanation"}:
         from kschedctl.reports.explain.several import root_report, stuck_overview, summary_document, with_shared_proofs
 
@@ -63,7 +63,7 @@ def summary_of(reports: Sequence[Any], context: DocumentContext) -> AnswerSummar
     if document is None:
         worst = min(reports, key=lambda report: ("no", "unknown", "yes").index(report.verdict))
         document = report_document(worst, context)
-    if reports[1:] and reports[0].kind in ("Explanation", "Preemption"):
+    if len(reports) > 1 and reports[0].kind in ("Explanation", "Preemption"):
         from kschedctl.reports.explain.figures import total_figures
 
         figures = total_figures(reports)

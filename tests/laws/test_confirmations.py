@@ -122,7 +122,7 @@ def test_planned_nodes_suffice_and_a_minimal_plan_needs_them_all(trial):
     nodes = [Change("add-node", {"like": "n1", "zone": zone, "first": True}) for zone in zones]
     assert_passes(ask(f"simulate {demand} {as_file(nodes)}"))
     if plan.report["cost"] == plan.report["bound"]:
-        assert_fails(ask(f"simulate {demand} {as_file(nodes[1:]) if nodes[1:] else ''}"))
+        assert_fails(ask(f"simulate {demand} {as_file(nodes[1:]) if len(nodes) > 1 else ''}"))
 
 
 @law(seeds=5, quick=1)

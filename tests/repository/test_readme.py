@@ -69,7 +69,7 @@ def paragraphs(lines):
 
 def excerpt(output, shown):
     """Cut the output lines as the page does. A last line of `...` keeps its number of whole paragraphs."""
-    if shown[1:] and shown[0] == TRUNCATED:
+    if len(shown) > 1 and shown[0] == TRUNCATED:
         starts = [index for index, line in enumerate(output) if line.split()[:2] == shown[1].split()[:2]]
         assert starts, f"the output has no line like {shown[1]!r}"
         output = [TRUNCATED, *output[starts[0] :]]

@@ -94,7 +94,7 @@ def _pod_security(match: re.Match[str], namespace: str) -> Wording:
     level, version, violations = match.groups()
     # Each control is `name (details)`. The details of several would fill the screen.
     controls = re.findall(r"(?:^|, )([^()]+) \(([^()]*)\)", violations)
-    if len(violations) > _MAX_VIOLATIONS and controls[1:]:
+    if len(violations) > _MAX_VIOLATIONS and len(controls) > 1:
         violations = ", ".join(name for name, _ in controls)
     return Wording(
         f'its pods do not meet the Pod Security level "{level}" that {namespace} enforces',

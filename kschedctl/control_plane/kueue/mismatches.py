@@ -94,7 +94,7 @@ def _pod_set_mismatches(manager: QueueManager, workload: WorkloadInfo, queue: Cl
         needs, *via = [REPLICAS, *fields] if fits_one_pod else [*fields, REPLICAS]
         has, *limits = _quota_fields(queue, shortage)
         required = _sufficient_quota(queue, has, shortage)
-        is_divisible = waiting.code is WaitCode.EXCEEDS_MAXIMUM and shortage.is_maximum and not workload.pod_sets[1:]
+        is_divisible = waiting.code is WaitCode.EXCEEDS_MAXIMUM and shortage.is_maximum and len(workload.pod_sets) <= 1
         fitting = shortage.available * pod_set.count // shortage.requested if is_divisible else 0
         yield Mismatch(needs, has, shortage.resource, required=required, via=(*via, *limits), fitting_pods=fitting)
         for limit in limits:

@@ -96,7 +96,7 @@ def wait_wording(manager: QueueManager, workload: WorkloadInfo, mismatches: Sequ
     waiting = workload.waiting
     source = workload.source
     queue = f"ClusterQueue {workload.cluster_queue}"
-    subject = f"its pod set {waiting.pod_set}" if waiting.pod_set and workload.pod_sets[1:] else "it"
+    subject = f"its pod set {waiting.pod_set}" if waiting.pod_set and len(workload.pod_sets) > 1 else "it"
     problems = [
         _problem_text(problem, subject, queue)
         for problem in sorted(waiting.problems, key=lambda problem: _rank(problem, waiting.code))

@@ -146,7 +146,7 @@ class Fix(Struct, frozen=True):
     @property
     def proposal(self) -> Proposal | None:
         """The advice of a finding or a cause, if the fix consists of that alone."""
-        return None if self.steps[1:] else self.steps[0].proposal
+        return None if len(self.steps) > 1 else self.steps[0].proposal
 
     @property
     def is_workaround(self) -> bool:

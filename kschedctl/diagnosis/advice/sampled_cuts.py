@@ -145,5 +145,5 @@ def _cut(
     else:
         risk = ""
     amount, _ = format_distinct_amounts(resource, (usage, request or 0))
-    sentence = f"{subject} uses {'up to ' if running[1:] else ''}{amount} {resource} ({sampled_at(time)}){risk}."
+    sentence = f"{subject} uses {'up to ' if len(running) > 1 else ''}{amount} {resource} ({sampled_at(time)}){risk}."
     return SampledCut(sentence, is_disruptive=bool(risk))

@@ -59,7 +59,7 @@ def holders_remark(holders: Sequence[UnstartedPod], amount: str, resource: str, 
     first = holders[0].record
     return Remark(
         UNSTARTED_NEIGHBORS,
-        f"{subject} {'hold' if holders[1:] else 'holds'} {amount}, in {states}",
+        f"{subject} {'hold' if len(holders) > 1 else 'holds'} {amount}, in {states}",
         f"Repair {titles(owners)}, or delete what is not needed. Without those pods, there is enough room",
         settings=tuple(Setting(object=named(owner), path="") for owner in owners),
         candidates=_job_deletions(owners, store),
@@ -81,7 +81,7 @@ def _job_deletions(owners: Sequence[WorkloadKey], store: Store) -> tuple[Candida
     step = CandidateStep(
         FixKind.SETTING,
         f"Delete the {plural(len(jobs), 'stuck Job')} of {titles(owners)}"
-        if jobs[1:] and cron_jobs
+        if len(jobs) > 1 and cron_jobs
         else f"Delete {titles(jobs)}",
         explicit_changes=tuple(Delete(Reference(*job).path) for job in jobs),
         consequence=repair or "Correct it before you create it again.",

@@ -59,7 +59,7 @@ def evictions_summary(evictions: Sequence[PastEviction]) -> str:
     """Describe the latest of some evictions in a clause, and count the others."""
     latest = eviction_clause(evictions[0])
     noun = "recent evictions" if all(eviction.time for eviction in evictions) else "evictions"
-    return f"{latest} (one of {len(evictions):,} {noun})" if evictions[1:] else latest
+    return f"{latest} (one of {len(evictions):,} {noun})" if len(evictions) > 1 else latest
 
 
 def _largest_excess(message: str) -> re.Match[str] | None:

@@ -40,8 +40,8 @@ def missing_request_findings(
         return
     samples = {pod.pod_class.index: pod for pods in pods_by_row.values() for pod in pods}
     workloads = list(dict.fromkeys(root_owner(pod.pod, cluster.objects) for pod in samples.values()))
-    names = format_names([workload.full_name for workload in workloads], 1 if workloads[2:] else 2)
-    subject = f"{names} {'request' if workloads[1:] else 'requests'} no cpu or memory"
+    names = format_names([workload.full_name for workload in workloads], 1 if len(workloads) > 2 else 2)
+    subject = f"{names} {'request' if len(workloads) > 1 else 'requests'} no cpu or memory"
     consequence = (
         ", and no autoscaler adds a node for their load" if session.has_autoscaler else ", however busy it is"
     )
@@ -89,7 +89,9 @@ def _workloads_phrase(workloads: Sequence[WorkloadKey]) -> str:
 
 def _request_step(workloads: Sequence[WorkloadKey], *, is_running: bool) -> str:
     """Ask for requests. Only a measurement gives their values, so there is no change to test."""
-    manifests = f"all {len(workloads):,} manifests" if workloads[1:] else f"the manifest of {workloads[0].in_words}"
+    manifests = (
+        f"all {len(workloads):,} manifests" if len(workloads) > 1 else f"the manifest of {workloads[0].in_words}"
+    )
     if is_running:
         return f"Add resources.requests for cpu and memory to {manifests}. Take the values from running pods"
     return (

@@ -55,7 +55,7 @@ def with_recreation(
     flags = " ".join(f"--delete {quote(option_reference(key))}" for key in keys)
     alternative = tool_steps.pop() if uses_tool else _deletion_advice(keys, flags)
     deletion = Proposal(
-        f"Delete the live {'objects' if keys[1:] else keys[0].kind} first, as {flags} simulates",
+        f"Delete the live {'objects' if len(keys) > 1 else keys[0].kind} first, as {flags} simulates",
         deletions=[named(key) for key in keys],
         other_advice=finding.next_step,
         is_workaround=True,
@@ -137,9 +137,9 @@ def _claims(key: WorkloadKey, cluster: Store) -> list[PersistentVolumeClaim]:
 def _recreation(keys: Sequence[WorkloadKey], cluster: Store) -> Proposal:
     """Propose to delete some workloads with their unbound PVCs, which a new StatefulSet would otherwise reuse."""
     unbound = [workload_key(claim) for key in keys for claim in _claims(key, cluster) if not claim.spec.volume_name]
-    their = "their" if keys[1:] else "its"
+    their = "their" if len(keys) > 1 else "its"
     names = format_names([claim.name for claim in unbound])
-    claims_text = f" and {their} unbound {'PVCs' if unbound[1:] else 'PVC'} {names}" if unbound else ""
+    claims_text = f" and {their} unbound {'PVCs' if len(unbound) > 1 else 'PVC'} {names}" if unbound else ""
     return Proposal(
         f"Delete {titles_of(keys)}{claims_text}, and then apply the manifest again",
         f"None of {their} pods is scheduled, so none stops.",

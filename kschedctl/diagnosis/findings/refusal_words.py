@@ -192,11 +192,11 @@ def _breach_sentence(subjects: Sequence[str], breach: LimitBreach) -> str:
     names = " and ".join(subjects)
     limit_range = f"LimitRange {breach.limit_range}"
     if breach.default_limit:
-        verb = "set" if subjects[1:] else "sets"
+        verb = "set" if len(subjects) > 1 else "sets"
         return as_sentence(
             f"{names} {verb} no {breach.resource} limit, so {breach.default_setting} of {limit_range} applies"
         )
-    verb = "violate" if subjects[1:] else "violates"
+    verb = "violate" if len(subjects) > 1 else "violates"
     return as_sentence(f"{names} {verb} {breach.setting} of {limit_range}")
 
 

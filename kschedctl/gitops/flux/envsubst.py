@@ -104,9 +104,9 @@ def _apply(operator: str, value: str, arguments: list[str]) -> str:
             return _without_prefix(value[::-1], arguments[0][::-1], is_longest=operator == "%%")[::-1]
         case "/" | "//":
             return value.replace(arguments[0], "".join(arguments[1:]), 1 if operator == "/" else -1)
-        case "/#" if arguments[1:] and value.startswith(arguments[0]):
+        case "/#" if len(arguments) > 1 and value.startswith(arguments[0]):
             return arguments[1] + value.removeprefix(arguments[0])
-        case "/%" if arguments[1:] and value.endswith(arguments[0]):
+        case "/%" if len(arguments) > 1 and value.endswith(arguments[0]):
             return value.removesuffix(arguments[0]) + arguments[1]
     return value or ("".join(arguments) if operator in _DEFAULT_OPERATORS else "")
 
@@ -114,7 +114,7 @@ def _apply(operator: str, value: str, arguments: list[str]) -> str:
 def _substring(value: str, arguments: list[str]) -> str:
     if not all(re.fullmatch(r"[-+]?[0-9]+", argument) for argument in arguments):
         return value
-    length = int(arguments[1]) if arguments[1:] else None
+    length = int(arguments[1]) if len(arguments) > 1 else None
     return value.encode()[int(arguments[0]) :][:length].decode(errors="replace")
 
 

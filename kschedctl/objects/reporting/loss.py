@@ -75,8 +75,8 @@ def loss_clauses(losses: Iterable[ChangeLoss]) -> Iterator[str]:
 
 
 def _listed(noun: str, names: Sequence[str]) -> str:
-    text = format_names(names, 2) if names[2:] else " and ".join(names)
-    return f"{noun}{'s' if names[1:] else ''} {text}" if noun else text
+    text = format_names(names, 2) if len(names) > 2 else " and ".join(names)
+    return f"{noun}{'s' if len(names) > 1 else ''} {text}" if noun else text
 
 
 def safeguard(losses: Iterable[ChangeLoss]) -> str:

@@ -105,7 +105,7 @@ def format_devices(devices: Sequence[str], nodes: Collection[str]) -> str:
         devices = [device.rpartition("/")[2] for device in devices]
         location_suffix = f" on {pool}"
     device_names = format_names([f'"{device}"' for device in devices], 4)
-    return f"{'devices' if devices[1:] else 'device'} {device_names}{location_suffix}"
+    return f"{'devices' if len(devices) > 1 else 'device'} {device_names}{location_suffix}"
 
 
 def nodes_phrase(node_names: Sequence[str]) -> str:

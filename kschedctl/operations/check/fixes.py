@@ -109,7 +109,7 @@ def _fixes_for_all_pools(
     indexes = [index for index, group in enumerate(open_groups) if _short_event(group) is event]
     fixes = fixes_for_group(risks, [risk for index in indexes for risk in open_groups[index]], _CYCLES_FOR_ALL_POOLS)
     # If nothing helps one of the pools, a complete fix for the leading one is of more use than a partial one for all.
-    return dict.fromkeys(indexes, fixes) if not indexes[1:] or (fixes and fixes[0].removes_cause) else {}
+    return dict.fromkeys(indexes, fixes) if len(indexes) <= 1 or (fixes and fixes[0].removes_cause) else {}
 
 
 def _with_tested_claims(

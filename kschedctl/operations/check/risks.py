@@ -220,7 +220,7 @@ class ClusterRisks:
     def _findings(self) -> list[Caveat]:
         if self._is_review or not self._store.nodes:
             return []
-        assumes = self._assumes_mode_for if self._store.nodes[1:] else None
+        assumes = self._assumes_mode_for if len(self._store.nodes) > 1 else None
         drains = DrainableExpectation(ALL_NODES)
         subject = Disruptions(
             self.cluster.input,

@@ -34,7 +34,7 @@ def report_with_fixes(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequenc
         return report_of_runs(report.scheduler, [_revised(run, results) for run in runs], for_doubt)
     runs = list(map(_with_tested_advice, runs, reruns))
     fixes = [fix for run in runs for fix in run.fixes]
-    if fixes and runs[1:]:
+    if fixes and len(runs) > 1:
         observer.progress("Verifying the fix with all scenarios", 0, None)
         fixes = _for_all_scenarios(fixes, runs, reruns)
         if sum(not run.report.passed for run in runs) > 1:  # A fix for one of them was not tried in the others.

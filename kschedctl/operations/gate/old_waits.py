@@ -67,7 +67,7 @@ class OldWaits:
         """Yield a trial, and the losses that took its place before a rollout moved the pod that waits."""
         yield trial
         assert self._baseline.result is not None
-        if isinstance(trial, Disruption) and trial.kind is DisruptionKind.NODE_LOSS and not trial.targets[1:]:
+        if isinstance(trial, Disruption) and trial.kind is DisruptionKind.NODE_LOSS and len(trial.targets) <= 1:
             nodes = {pod.spec.node_name for pod in self._baseline.result.api_state.descendant_pods(workload)}
             yield from (replace(trial, targets=(node,)) for node in sorted(nodes - {"", *trial.targets}))
 

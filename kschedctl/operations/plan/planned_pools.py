@@ -55,7 +55,7 @@ def with_pools(
                     size_limits=list(_size_limits(planned.api_state, before, pool)),
                 )
             )
-    if growth and not (growth.workloads or changes[1:] or prepared.release.objects):
+    if growth and not (growth.workloads or len(changes) > 1 or prepared.release.objects):
         report = replace(report, growth=_coverage(prepared, today, planned.api_state.grown, growth.percent))
     cluster = prepared.cluster
     if growth and report.nodes and cluster.session.has_autoscaler and not cluster.autoscales:

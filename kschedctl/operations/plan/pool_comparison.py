@@ -68,7 +68,7 @@ def _size_by_requests(result: TypeResult, search: ReplacementSearch) -> SizeByRe
         return None
     filled = options.count_by_requests(pool_type)
     lowest = options.min_count(pool_type)
-    spare_nodes = 0 if search.keeps_today and not options.members[1:] else search.survival.nodes
+    spare_nodes = 0 if search.keeps_today and len(options.members) <= 1 else search.survival.nodes
     count = max(filled + spare_nodes, search.min_count(pool_type))
     if search.keeps_today and options.is_swap(pool_type.name, count):
         count = len(options.members)

@@ -58,7 +58,7 @@ def together_caveats(
         count = distribution.counts[distribution.fullest]
         place = located_in(distribution.topology_key, distribution.fullest)
         message = f"the rollout leaves {'both' if count == 2 else f'all {count:,}'} pods of {key.full_name} {place}"
-        evidence = ["They run apart now."] if bound_pods(result.api_state.loaded, key)[1:] else []
+        evidence = ["They run apart now."] if len(bound_pods(result.api_state.loaded, key)) > 1 else []
         step = ""
         if key in steps:
             message += ", because its spread constraint also counts the old pods"

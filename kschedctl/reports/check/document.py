@@ -88,7 +88,7 @@ def _restart_rows(risks: Sequence[WorkloadRisk]) -> Iterator[tuple[str, str]]:
     """Yield one row for all workloads that are interrupted for the same reason."""
     for same in grouped(risks, lambda risk: risk.cause.reason_or_text):
         workloads = list(dict.fromkeys(short_name(risk.workload) for risk in same))
-        subject = f"each of {', '.join(workloads)}" if workloads[1:] else workloads[0]
+        subject = f"each of {', '.join(workloads)}" if len(workloads) > 1 else workloads[0]
         reason = same[0].cause.reason_or_text
         yield "interrupted", f"as expected, {subject} is down until rescheduled after a node or zone loss: {reason}"
 
@@ -189,7 +189,7 @@ def _pool_table(report: Check) -> Table:
     has_single_node = any(pool.nodes == 1 for pool in report.pools)
     notes = (
         ["If a pool's only node is lost, its pods need what other pools have free now."]
-        if has_single_node and pools[1:]
+        if has_single_node and len(pools) > 1
         else []
     )
     return Table(columns, rows, row_noun="pool", notes=notes)

@@ -36,7 +36,7 @@ def total(report: Check, rows: Sequence[RiskRow]) -> str:
         occasion = "" if clauses and _occasion(same) == _occasion(by_effect[0]) else _occasion(same)
         clauses.append(f"{subject} {sentences.predicate(same[0], count)}{occasion}")
     last = by_effect[-1][0]
-    if clauses[1:] and _lacks_spare_node(last) and not last.fails(report.fail_on):
+    if len(clauses) > 1 and _lacks_spare_node(last) and not last.fails(report.fail_on):
         pools = {risk.pool for row in rows for risk in row.risks if _lacks_spare_node(risk)}
         subject = f"{len(pools)} pools" if len(pools) > 1 else f"pool {last.pool}"
         clauses[-1] = f"{subject} cannot lose a node"
@@ -62,7 +62,7 @@ def _first_subject(report: Check, risks: Sequence[WorkloadRisk]) -> str:
     if risks[0].event is not DisruptionKind.NOW or len(recent) != 1:
         return f"{len(risks)} of {plural(len(report.workloads), 'workload')}"
     name = short_name(recent[0].workload)
-    return f"{name} and {plural(len(risks) - 1, 'other workload')}" if risks[1:] else name
+    return f"{name} and {plural(len(risks) - 1, 'other workload')}" if len(risks) > 1 else name
 
 
 def _occasion(risks: Sequence[WorkloadRisk]) -> str:
@@ -130,7 +130,7 @@ def decision(report: Check, rows: Sequence[RiskRow]) -> str:
 def plan_step(report: Check, row: RiskRow) -> NextStep | None:
     """Offer a plan for a shortage that several workloads share. The advice for one of their pods would fall short."""
     shortage = report.shortage_of(row.first)
-    if shortage is None or shortage.missing["pods"] < 2 or not row.risks[1:]:
+    if shortage is None or shortage.missing["pods"] < 2 or len(row.risks) <= 1:
         return None
     unit = "zone" if shortage.event is DisruptionKind.ZONE_LOSS else "node"
     options = ["--survive", f"{unit}s=1", "--except-pinned", "--fail-mode", report.fail_mode.value]

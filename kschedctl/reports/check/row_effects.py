@@ -48,7 +48,7 @@ def named_victims(report: Check, row: RiskRow) -> list[list[WorkloadRisk]]:
     """
     by_effect = grouped(row.risks, lambda risk: (risk.visible_effect, risk.likelihood))
     has_namespaces = len({entry.workload.namespace for entry in report.workloads}) > 1
-    if not (has_namespaces and row.risks[1:] and report.shortage_of(row.first)):
+    if not (has_namespaces and len(row.risks) > 1 and report.shortage_of(row.first)):
         return by_effect
     if report.failing:
         return [same for same in by_effect if same[0].fails(report.fail_on)]
@@ -83,7 +83,7 @@ def _predicate(risks: Sequence[WorkloadRisk]) -> str:
         for_one = f"runs {first.running} of {first.desired}"
     if first.likelihood == "possible":
         return f"may {for_several}"
-    return f"{'probably ' * (first.likelihood == 'likely')}{for_several if risks[1:] else for_one}"
+    return f"{'probably ' * (first.likelihood == 'likely')}{for_several if len(risks) > 1 else for_one}"
 
 
 def _extent(entries: Sequence[Blocked | None]) -> str:
@@ -96,7 +96,7 @@ def _extent(entries: Sequence[Blocked | None]) -> str:
     if seconds >= _MAX_CRASH_CYCLE_SECONDS or {group.state for group in pods} != {"CrashLoopBackOff"}:
         return format_duration(seconds) if seconds else ""
     restarts = max(group.restarts for group in pods)
-    return plural(restarts, "restart") if restarts and not facts[1:] else ""
+    return plural(restarts, "restart") if restarts and len(facts) <= 1 else ""
 
 
 def _present_state(report: Check, risks: Sequence[WorkloadRisk]) -> str:
@@ -106,7 +106,7 @@ def _present_state(report: Check, risks: Sequence[WorkloadRisk]) -> str:
     first = risks[0]
     if Staleness.of(entries[0]).is_abandoned:
         return f"never started{age}"
-    if not risks[1:] and 0 < first.running < first.desired:
+    if len(risks) <= 1 and 0 < first.running < first.desired:
         return f"runs {first.running} of {first.desired}{age}"
     is_down = all(risk.desired and not risk.running for risk in risks)
-    return f"{'are' if risks[1:] else 'is'} {'down' if is_down else 'stuck'}{age}"
+    return f"{'are' if len(risks) > 1 else 'is'} {'down' if is_down else 'stuck'}{age}"

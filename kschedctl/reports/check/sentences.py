@@ -101,7 +101,7 @@ def passing_total(report: Check) -> str:
         labels = " or ".join(dict.fromkeys(DISRUPTION_LABELS[risk.event] for risk in down))
         others = len(report.workloads) - len(down)
         return f"{others} of {total} would come back{while_up}; {len(down)} would stay down after a {labels}"
-    return f"{'All ' * bool(report.workloads[1:])}{total} would come back{while_up}"
+    return f"{'All ' * bool(len(report.workloads) > 1)}{total} would come back{while_up}"
 
 
 def checked_events_text(report: Check) -> str:
@@ -160,9 +160,9 @@ def condition(risk: WorkloadRisk) -> str:
             return f"in its next {'run' if risk.workload.kind == 'CronJob' or not risk.desired else 'rollout'}"
     unit = "zone" if risk.event is DisruptionKind.ZONE_LOSS else "node"
     subject = f"{unit} {names}"
-    if risk.targets[2:]:
+    if len(risk.targets) > 2:
         subject = f"any of {len(risk.targets)} {unit}s"
-    elif risk.targets[1:] and len(names) > _MAX_TARGETS_WIDTH:
+    elif len(risk.targets) > 1 and len(names) > _MAX_TARGETS_WIDTH:
         subject = f"either of 2 {unit}s"
     return f"if {subject} is {'drained' if risk.event is DisruptionKind.DRAIN else 'lost'}"
 
@@ -230,7 +230,7 @@ def _shortage_text(risk: WorkloadRisk, shortage: CapacityShortage | None, *, is_
         amount = f"at least {amount}" if is_lower_bound else amount
     pools = [risk.pool] if risk.pool else risk.pools
     if all(pools) and 0 < len(pools) <= _MAX_NAMED_POOLS:
-        return f"pools {format_names(pools)} lack {amount}" if pools[1:] else f"pool {pools[0]} lacks {amount}"
+        return f"pools {format_names(pools)} lack {amount}" if len(pools) > 1 else f"pool {pools[0]} lacks {amount}"
     if risk.event is DisruptionKind.ZONE_LOSS:
         return f"other zones lack {amount}"
     return f"other nodes lack {amount}" if shortage else f"not enough {amount}"
@@ -317,7 +317,7 @@ def grown_shortages(report: Check) -> list[str]:
     for shortage in sorted(report.shortages, key=lambda shortage: list(DisruptionKind).index(shortage.event)):
         for resource, earlier in shortage.grown_from.items():
             pools = list(filter(None, [shortage.pool] if shortage.pool else shortage.pools))
-            place = f" in {'pools' if pools[1:] else 'pool'} {join_names(pools, 3)}" if pools else ""
+            place = f" in {'pools' if len(pools) > 1 else 'pool'} {join_names(pools, 3)}" if pools else ""
             before, after = format_sums(resource, (earlier, shortage.missing[resource]))
             subject = f"The shortage after a {DISRUPTION_LABELS[shortage.event]}{place}"
             texts.setdefault(shortage.event, f"{subject} has grown from {before} to {after} {resource}.")

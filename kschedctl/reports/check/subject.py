@@ -192,7 +192,7 @@ def _step_scope(report: Check, risk: WorkloadRisk, fixes: Sequence[FixReport]) -
     if risk.workload not in helped:
         return ""
     name = short_name(risk.workload)
-    return f"{name} and {len(helped) - 1} more" if helped[1:] else name
+    return f"{name} and {len(helped) - 1} more" if len(helped) > 1 else name
 
 
 def _without_summaries(answer: Answer) -> Answer:

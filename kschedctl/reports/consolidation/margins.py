@@ -59,7 +59,7 @@ def _losses_clause(plan: Consolidation, losses: Sequence[LostTolerance]) -> str:
     if others:
         text += f", and that of {_lost_text(plan, others[0])} leaves {_pending_text(others[0])}"
     elif first.verified and (workloads := sorted(map(short_title, first.workloads))):
-        text += f", {'for example ' if workloads[1:] or first.pods_today else ''}of {workloads[0]}"
+        text += f", {'for example ' if len(workloads) > 1 or first.pods_today else ''}of {workloads[0]}"
     return f"{text}; see --survive {first.kind}s=1"
 
 

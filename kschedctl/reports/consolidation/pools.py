@@ -89,7 +89,7 @@ def _limit_text(plan: Consolidation, groups: Sequence[StayingNodes], *, is_brief
     protection = next((text for text in ranked if text not in needs), None)
     shown = needs[:1]
     if protection and sizes[protection] > _node_count([group for group in groups if group.hold in NEEDED_HOLDS]):
-        scope = f"{plural(sizes[protection], 'node')}: " if ranked[1:] else ""
+        scope = f"{plural(sizes[protection], 'node')}: " if len(ranked) > 1 else ""
         shown.append(scope + protection)
     omitted = len(ranked) - len(shown)
     return "; ".join(shown) + (f" (and {plural(omitted, 'more reason')})" if omitted else "")
@@ -112,8 +112,8 @@ def _reason_text(plan: Consolidation, group: StayingNodes) -> str:
         return group.text
     if group.hold == "return" and group.pods:
         pod = min(group.pods, key=len)
-        subject = f"pods such as {pod} tolerate" if group.pods[1:] else f"{pod} tolerates"
+        subject = f"pods such as {pod} tolerate" if len(group.pods) > 1 else f"{pod} tolerates"
         return f"a drain cannot empty {format_names(group.nodes, 2)}, because {subject} the cordon and would return"
     if group.hold in _HOLDS_BY_UNNAMED_POD and group.pods:
-        return f"{text} ({'such as ' if group.pods[1:] else ''}{min(group.pods, key=len)})"
+        return f"{text} ({'such as ' if len(group.pods) > 1 else ''}{min(group.pods, key=len)})"
     return text

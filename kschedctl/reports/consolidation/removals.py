@@ -61,7 +61,7 @@ def is_left_to_autoscaler(plan: Consolidation) -> bool:
 def removal_step(plan: Consolidation) -> NextStep:
     """Say how to remove the nodes, and how to list them unless `removal_sentence` names them all."""
     instruction = "Cordon these nodes, then drain them one at a time in that order"
-    if not plan.nodes[1:]:
+    if len(plan.nodes) <= 1:
         (node,) = plan.nodes
         instruction = f"Drain and delete {node.name}"
         if node.pool and sum(other.pool == node.pool for other in plan.rooms) == 1:
@@ -80,7 +80,7 @@ def removal_step(plan: Consolidation) -> NextStep:
     if not _names_all_nodes(plan):
         command = shown_plan_command(["plan", "--shrink"], ["-o", "name"], plan)
         return NextStep([StepAction(instruction, [f"To list all {len(plan.nodes)}:"], [command])])
-    hints = ["To list them, add --survive today -o name."] if plan.safety.minimum and plan.nodes[1:] else []
+    hints = ["To list them, add --survive today -o name."] if plan.safety.minimum and len(plan.nodes) > 1 else []
     is_ready_to_start = not (is_resized or plan.changes or plan.rounds > 1 or is_left_to_autoscaler(plan))
     return NextStep([StepAction(instruction, hints, _drain_commands(plan) if is_ready_to_start else [])])
 
@@ -91,4 +91,4 @@ def _drain_commands(plan: Consolidation) -> list[str]:
     if len(" ".join(names)) > _MAX_CORDON_WIDTH:
         return []
     drain = shlex.join(["kubectl", "drain", names[0], "--ignore-daemonsets"])
-    return [shlex.join(["kubectl", "cordon", *names]), drain] if names[1:] else [drain]
+    return [shlex.join(["kubectl", "cordon", *names]), drain] if len(names) > 1 else [drain]

@@ -219,7 +219,7 @@ def other_workloads(group: Sequence[Blocked], *, with_total: bool = True) -> Ite
         return
     sentence = f"The same cause affects {join_names(names, _MAX_NAMES)}"
     # The pods of different failures do not add up.
-    if with_total and names[1:] and all(entry.pods and not entry.during for entry in group):
+    if with_total and len(names) > 1 and all(entry.pods and not entry.during for entry in group):
         sentence += f" ({plural(sum(entry.pods or 0 for entry in group), 'pod')} in total)"
     yield f"{sentence}."
 

@@ -178,7 +178,7 @@ def _pods_table(facts: WorkloadFacts, differences: Sequence[RevisionDifference],
     table.add(Column("nodes", CellKind.NAMES), node_names)
     table.add(
         Column("zones", CellKind.NAME),
-        lambda row: f"{len(row.zones)} zones" if is_screen and row.zones[1:] else ", ".join(row.zones),
+        lambda row: f"{len(row.zones)} zones" if is_screen and len(row.zones) > 1 else ", ".join(row.zones),
         when=any(row.zones for row in facts.pods),
     )
     notes = [_difference_sentence(each.setting, each.old, each.template) for each in differences]

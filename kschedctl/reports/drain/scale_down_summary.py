@@ -108,14 +108,14 @@ def _verdict(autoscaler: str, reports: Sequence[ScaleDownReport]) -> str:
         if any(NOT_SIMULATED in report.assumptions for report in reports):
             return f"{autoscaler} removes none of the nodes that were checked"
         if any(all(blocker.condition for blocker in report.blockers) for report in reports if report.blockers):
-            return f"{autoscaler} keeps {'its nodes' if reports[1:] else reports[0].node} for now"
+            return f"{autoscaler} keeps {'its nodes' if len(reports) > 1 else reports[0].node} for now"
         return (
             f"{autoscaler} removes no node today"
-            if reports[1:]
+            if len(reports) > 1
             else f"{autoscaler} would not remove {reports[0].node}"
         )
     verb = " or ".join(sorted({"replace" if report.replacement else "remove" for report in removable}))
-    nodes = f"any of {len(removable)} nodes" if removable[1:] else removable[0].node
+    nodes = f"any of {len(removable)} nodes" if len(removable) > 1 else removable[0].node
     if needed_count := sum(bool(report.needed_after_others) for report in removable):
         nodes = f"up to {plural(len(removable) - needed_count, 'node')}"
     jobs = sorted({job for report in removable for job in report.failing_jobs})
@@ -126,7 +126,7 @@ def _verdict(autoscaler: str, reports: Sequence[ScaleDownReport]) -> str:
 def _removable_evidence(removable: Sequence[ScaleDownReport]) -> Iterator[str]:
     for same in grouped((report for report in removable if report.allowed_by), lambda report: report.allowed_by):
         nodes = _nodes_text([report.node for report in same])
-        yield f"{'Each of' if same[1:] else 'Node'} {nodes} can go because {same[0].allowed_by}."
+        yield f"{'Each of' if len(same) > 1 else 'Node'} {nodes} can go because {same[0].allowed_by}."
     for reason, count in Counter(filter(None, (report.needed_after_others for report in removable))).items():
         yield f"{count} of them must stay: {reason}."
 

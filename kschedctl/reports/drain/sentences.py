@@ -43,7 +43,7 @@ _OUTCOMES: Final[Mapping[str | None, str]] = {
 def leading_nodes(nodes: Sequence[str]) -> str:
     """Name nodes at the start of a sentence, where a name that is a plain word would get a capital letter."""
     phrase = nodes_phrase(nodes)
-    return phrase if as_sentence(phrase).startswith(phrase) else f"{'Nodes' if nodes[1:] else 'Node'} {phrase}"
+    return phrase if as_sentence(phrase).startswith(phrase) else f"{'Nodes' if len(nodes) > 1 else 'Node'} {phrase}"
 
 
 def verdict(report: Drain) -> str:

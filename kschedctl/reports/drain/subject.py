@@ -111,7 +111,7 @@ def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
     stated_pods = {pod.full_name for pod in report.pods if named_workload(pod.workload) in stated}
     if pdbs := [pdb for pdb in report.deadlocks if stated_pods.isdisjoint(pdb.pods)]:
         yield _stalled_pdbs_text(report, pdbs, entries)
-    if report.deadlocks and not report.upgrade and (cordoned := _cordoned_nodes(entries))[1:]:
+    if report.deadlocks and not report.upgrade and len(cordoned := _cordoned_nodes(entries)) > 1:
         yield f"Replacement pods cannot use {nodes_phrase(cordoned)}, which are cordoned at the same time."
     leaves_no_node = not (report.upgrade or report.changes) and len(report.nodes) == report.cluster.nodes
     if report.pending and leaves_no_node and not report.passes_with:
@@ -120,7 +120,7 @@ def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
         yield "Do not delete a node that still runs blocked pods."
     elif report.waits_for_removal and not (report.cluster.scale_up and report.cluster.scale_up.count):
         pods = join_names([waiting.pod for waiting in report.waits_for_removal], 2)
-        nodes = "nodes are" if report.nodes[1:] else "node is"
+        nodes = "nodes are" if len(report.nodes) > 1 else "node is"
         yield f"The drain finishes, but {pods} must wait until the {nodes} deleted or uncordoned."
 
 
@@ -128,19 +128,23 @@ def _cordoned_nodes(entries: Sequence[Blocked]) -> list[str]:
     """Return the cordoned nodes, if a blocked pod would otherwise fit on one of them."""
     rows = (row for entry in entries if entry.facts for row in entry.facts.nodes)
     cordoned = [row for row in rows if any(each.cause.code == CauseCode.CORDONED for each in row.reasons)]
-    return [] if all(row.reasons[1:] for row in cordoned) else sorted({node for row in cordoned for node in row.nodes})
+    return (
+        []
+        if all(len(row.reasons) > 1 for row in cordoned)
+        else sorted({node for row in cordoned for node in row.nodes})
+    )
 
 
 def _stalled_pdbs_text(report: Drain, pdbs: Sequence[HeldByBudget], entries: Sequence[Blocked]) -> str:
     """Present PDBs as a consequence of the headline only if they protect workloads with its cause."""
     leading = {entry.workload for entry in entries if cause_key(entry) == cause_key(entries[0])}
     leading_pods = {pod.full_name for pod in report.pods if named_workload(pod.workload) in leading}
-    names = f"{'PDBs' if pdbs[1:] else 'PDB'} {join_names([pdb.budget for pdb in pdbs], 2)}"
+    names = f"{'PDBs' if len(pdbs) > 1 else 'PDB'} {join_names([pdb.budget for pdb in pdbs], 2)}"
     if any(leading_pods.isdisjoint(pdb.pods) for pdb in pdbs):
         return f"The drain is also blocked by {names}."
     # An upgrade says itself how long its platform waits.
     outcome = "" if report.upgrade else ", so the drain never finishes"
-    return f"{names} then {'allow' if pdbs[1:] else 'allows'} no more evictions{outcome}."
+    return f"{names} then {'allow' if len(pdbs) > 1 else 'allows'} no more evictions{outcome}."
 
 
 def _loss_warnings(report: Drain) -> Iterator[str]:
@@ -161,7 +165,7 @@ def _steps(report: Drain, entries: Sequence[Blocked]) -> Iterator[NextStep]:
             instruction = "Set nodeTaintsPolicy: Honor in the spread constraint before draining"
             label = step_label("partial", "for this cause")
             yield NextStep([StepAction(instruction, ["That can restart the pods."])], label)
-    if report.upgrade or not report.nodes[1:]:
+    if report.upgrade or len(report.nodes) <= 1:
         return
     if report.deadlocks and _cordoned_nodes(entries):
         yield NextStep.untested("Test a rolling replacement, with --replace --max-surge 0 --max-unavailable 1")

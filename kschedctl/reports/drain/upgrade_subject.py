@@ -83,7 +83,7 @@ def _warnings(upgrade: UpgradeReport) -> Iterator[str]:
     if upgrade.consequence:
         yield upgrade.consequence
     if pdbs := upgrade.other_blocking_pdbs:
-        yield f"{'PDBs' if pdbs[1:] else 'PDB'} {join_names(pdbs, 3)} may block later steps."
+        yield f"{'PDBs' if len(pdbs) > 1 else 'PDB'} {join_names(pdbs, 3)} may block later steps."
 
 
 def _surge_steps(upgrade: UpgradeReport) -> Iterator[NextStep]:

@@ -45,7 +45,7 @@ def build_charts(report: Explanation, registry: Registry, group: GroupReport | N
         charts.append(replace(node_grid, colorings=[_color_by_verdict(report), _color_by_first_reason(report)]))
     if report.scored:
         charts += _score_charts(ranked_nodes(report)[:_MAX_SCORED_NODES], registry)
-    if (comparison := report.comparison) is not None and comparison.gaps[1:]:  # the evidence states the first
+    if (comparison := report.comparison) is not None and len(comparison.gaps) > 1:  # the evidence states the first
         gap_bars = [
             Bar(registry.score_title(gap.plugin), gap.points, gap.why, Tone.YES if gap.points > 0 else Tone.NO)
             for gap in comparison.gaps

@@ -79,11 +79,11 @@ def documents(reports: Iterable[Explanation], context: DocumentContext) -> Itera
             continue
         yield document(_without_repeated_group_caveat(report, printed_caveats), context, printed_groups)
         evaluated_reports.append(report.outline())
-    if evaluated_reports[1:]:
+    if len(evaluated_reports) > 1:
         from kschedctl.reports.explain.several import total_document
 
         yield total_document(evaluated_reports)
-    if not_started_reports[1:]:
+    if len(not_started_reports) > 1:
         from kschedctl.reports.explain.several import summary_document
 
         fixes = [fix for report in not_started_reports for fix in report.fixes]

@@ -79,7 +79,7 @@ def _move_step(report: Explanation, entry: Blocked) -> str:
         for holder in report.holders
         if holder.amount >= missing.get((holder.node, holder.resource), inf)
         and not (holder.stays or holder.is_sibling or holder.needed_by_affinity or holder.terminating)
-        and not (holder.on_control_plane and report.nodes[1:])
+        and not (holder.on_control_plane and len(report.nodes) > 1)
     ]
     holder = min(movable, key=lambda holder: (not holder.may_move, holder.priority, holder.amount), default=None)
     if holder is None:

@@ -287,7 +287,7 @@ def _counts_phrase(counts: dict[str, int], preposition: str) -> str:
 
 def _unready_sentences(running: RunningPods) -> Iterator[str]:
     if unready := running.unready:
-        predicate = "have a node, but are" if unready[1:] else "has a node, but is"
+        predicate = "have a node, but are" if len(unready) > 1 else "has a node, but is"
         yield f"{format_names(unready, 2)} {predicate} not ready."
     if running.held_back:
         yield f"Until that changes, podManagementPolicy: OrderedReady holds back {plural(running.held_back, 'pod')}."

@@ -156,7 +156,7 @@ def blocked_by_rows(report: Explanation) -> Iterator[tuple[str, str]]:
     consumers_by_pod = group_pairs((consumer.pod, consumer) for consumer in consumers)
     holdings_per_pod = list(consumers_by_pod.values())
     cause_codes = {reason.cause.code for reason in report.reasons if node in reason.nodes}
-    if holdings_per_pod[1:] and cause_codes == {CauseCode.VOLUME_ATTACH_LIMIT}:
+    if len(holdings_per_pod) > 1 and cause_codes == {CauseCode.VOLUME_ATTACH_LIMIT}:
         # Pods can share a volume, so their counts would not add up to the node's.
         pod_names = join_names(list(consumers_by_pod))
         yield "blocked by", f"The volumes of {pod_names} on {node} (a shared volume counts once)"
@@ -227,7 +227,7 @@ def device_consumer_rows(consumers: Sequence[DeviceHolder], nodes: Collection[st
     for i, consumer in enumerate(consumers[:_MAX_SHOWN]):
         devices = format_devices(consumer.devices, nodes)
         claim = f"ResourceClaim {consumer.claim}"
-        pod_noun, use_verb = ("pods", "use") if consumer.pods[1:] else ("pod", "uses")
+        pod_noun, use_verb = ("pods", "use") if len(consumer.pods) > 1 else ("pod", "uses")
         consumer_text = (
             f"{pod_noun} {join_names(consumer.pods)} {use_verb} {devices} ({claim})"
             if consumer.pods

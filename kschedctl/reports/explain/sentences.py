@@ -67,7 +67,7 @@ def victims_phrase(preemption: PreemptionReport) -> str:
 
 def eviction_warnings(preemption: PreemptionReport) -> Iterator[str]:
     """Say which pods the preemption evicts, and which of them do not come back."""
-    tie = f", one of {len(preemption.chosen)} tied nodes" if preemption.chosen[1:] else ""
+    tie = f", one of {len(preemption.chosen)} tied nodes" if len(preemption.chosen) > 1 else ""
     yield f"kube-scheduler picks {preemption.nominated}{tie}{_victims_text(preemption)}"
     yield from _lasting_effects(preemption)
     yield from preemption_remarks(preemption)[:1]
@@ -240,12 +240,12 @@ def victim_order_notes(report: Explanation) -> list[str]:
 def _lasting_effects(preemption: PreemptionReport) -> Iterator[str]:
     victims = _nominated_victims(preemption)
     if victim_names := [victim.name for victim in victims if victim.unmanaged]:
-        pod_noun, have_verb, be_verb = ("Pods", "have", "are") if victim_names[1:] else ("Pod", "has", "is")
+        pod_noun, have_verb, be_verb = ("Pods", "have", "are") if len(victim_names) > 1 else ("Pod", "has", "is")
         yield f"{pod_noun} {join_names(victim_names)} {have_verb} no controller and {be_verb} not recreated"
     if victim_names := [victim.name for victim in victims if victim.controller_kind == "DaemonSet"]:
         pod_noun, stay_verb = (
             ("replacements for DaemonSet pods", "stay")
-            if victim_names[1:]
+            if len(victim_names) > 1
             else ("replacement for DaemonSet pod", "stays")
         )
         yield (
@@ -259,7 +259,7 @@ def preemption_effects(preemption: PreemptionReport) -> Iterator[str]:
     yield from _lasting_effects(preemption)
     victims = _nominated_victims(preemption)
     if victim_names := [victim.name for victim in victims if victim.controller_kind not in ("", "DaemonSet")]:
-        pod_noun, have_verb = ("Pods", "have controllers") if victim_names[1:] else ("Pod", "has a controller")
+        pod_noun, have_verb = ("Pods", "have controllers") if len(victim_names) > 1 else ("Pod", "has a controller")
         yield (
             f"{pod_noun} {join_names(victim_names)} {have_verb}; kschedctl "
             "preempt shows whether a replacement pod fits"

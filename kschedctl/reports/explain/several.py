@@ -160,7 +160,9 @@ def summary_document(
             result=f"{len(reports):,} bound pods are {activity}", question="whether the pods will start"
         )
         tables = list[Block]()
-    elif all((report.running or report.state) and leads_with_present(report) for report in reports) and reports[1:]:
+    elif (
+        all((report.running or report.state) and leads_with_present(report) for report in reports) and len(reports) > 1
+    ):
         subject, table = running_summary(reports)
         answer = replace(answer, fixes=())
         tables = [table]
@@ -168,7 +170,7 @@ def summary_document(
         subject, answer = with_joint_result(reports, answer)
         subject = _with_kueue_victims(subject, reports)
         tables = [_nodes_table(reports)]
-    elif _fits(first) and fitting[1:]:
+    elif _fits(first) and len(fitting) > 1:
         subject = _fitting_subject(fitting)
         tables = [_nodes_table(fitting), together_block([report.pod for report in fitting], first.cluster)]
     else:
@@ -373,20 +375,20 @@ def _other_pods_text(reports: Sequence[Explanation], answer: Answer) -> Iterator
         yield f"{explain_subject(report).result}."
     failing = [report.pod.full_name for report in reports if report.own_failure]
     if failing and any((entry.pods or 0) > 1 for entry in answer.blocked):  # a cause names only its first pod
-        yield f"{format_names(failing, 2)} {'do' if failing[1:] else 'does'} not run either."
+        yield f"{format_names(failing, 2)} {'do' if len(failing) > 1 else 'does'} not run either."
     waiting = [
         report.pod.full_name
         for report in reports
         if (state := report.not_started) and not (state.starting or report.shortfall or is_slow_to_start(state))
     ]
     if waiting:
-        yield f"{format_names(waiting, 2)} {'have' if waiting[1:] else 'has'} a node, but did not start yet."
+        yield f"{format_names(waiting, 2)} {'have' if len(waiting) > 1 else 'has'} a node, but did not start yet."
 
 
 def _failure_tables(reports: Sequence[Explanation], answer: Answer, context: DocumentContext) -> list[Block]:
     """Return the tables for the only cause. Several causes need those rows for themselves."""
     bound = [report for report in reports if report.not_started and not report.not_started.starting]
-    if reports[0].not_started and bound[1:]:
+    if reports[0].not_started and len(bound) > 1:
         # The facts already have the pods of a single workload.
         is_covered = len({entry.workload for entry in answer.blocked}) == 1 and all(each.shortfall for each in bound)
         return [] if is_covered else [not_started_table(bound)]
@@ -430,5 +432,5 @@ def _nodes_table(reports: Sequence[Explanation]) -> Table:
 def _joint_cell(report: Explanation) -> str:
     figures = report.figures()
     count = count_of_total(figures.scheduled or 0, figures.wanted or 0, "pod")
-    nodes = plural(len(figures.nodes), "node") if figures.nodes[1:] else "".join(figures.nodes)
+    nodes = plural(len(figures.nodes), "node") if len(figures.nodes) > 1 else "".join(figures.nodes)
     return f"{count} on {nodes}" if nodes else count

@@ -190,7 +190,7 @@ def _state(report: Explanation, entry: Blocked) -> str:
         return state.text if is_own else f"a new pod in its place {new_pod_predicate(entry)}"
     if entry.stage == "schedule" and report.preemption is not None and report.needs_preemption:
         # The diagnostic names the pods of other workloads itself.
-        pod = replace(report.pod, equal_pods=[]) if report.pod.statuses[1:] else report.pod
+        pod = replace(report.pod, equal_pods=[]) if len(report.pod.statuses) > 1 else report.pod
         verb = "each fit" if pod.equal_pods else "fits"
         return f"{pod_title(pod)} {verb} only by preempting {sentences.victims_phrase(report.preemption)}"
     if entry.stage == "schedule" and report.group is not None and report.group.outcome == "WaitingForPreemption":

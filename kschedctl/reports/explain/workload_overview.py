@@ -173,7 +173,7 @@ def fixes_for_row(row: WorkloadRow, fixes: Sequence[FixReport]) -> list[FixRepor
     workloads = set(row.workloads)
 
     def is_preferred(fix: FixReport) -> bool:
-        return (fix.is_complete and not fix.steps[1:]) or (fix.proof != "one-pod" and set(fix.helps) == workloads)
+        return (fix.is_complete and len(fix.steps) <= 1) or (fix.proof != "one-pod" and set(fix.helps) == workloads)
 
     return sorted(fixes, key=lambda fix: not is_preferred(fix))
 

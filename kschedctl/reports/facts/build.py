@@ -196,7 +196,7 @@ def _nodes_under_way(pod: Pod, records: Records) -> Iterator[NodeUnderWay]:
 
 def _evictions(kept_pods: Iterable[PodOnDrainedNode]) -> Iterator[EvictionObstacles]:
     for pod in kept_pods:
-        if pod.blocking_pdbs[1:]:
+        if len(pod.blocking_pdbs) > 1:
             obstacles = [f"Several PDBs select it: {', '.join(pdb.name for pdb in pod.blocking_pdbs)}"]
         else:
             obstacles = [f"PDB {pdb.name}: {pdb.blocking_reason()}" for pdb in pod.blocking_pdbs]

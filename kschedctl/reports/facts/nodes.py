@@ -78,7 +78,7 @@ def worded_rows(rows: Sequence[RejectingNodes]) -> Iterator[NodesRow]:
         rules = _excluding_rules(row) if has_nodes_left and row.standing != "own" else []
         lines = [reason.text for reason in row.reasons]
         if row.standing == "reserved":
-            opening = ["Each has at least one of these reasons"] if lines[1:] and row.count > 1 else []
+            opening = ["Each has at least one of these reasons"] if len(lines) > 1 and row.count > 1 else []
             keys = [_reservation(row.reasons)] if are_many else []
             yield NodesRow(row.nodes, [*opening, *lines], row.count, keys, ruled_out_by=rules)
             continue
@@ -114,7 +114,7 @@ def _repeated(reason: ComparedReason) -> str:
 
 
 def _reservation(taints: Sequence[ComparedReason]) -> str:
-    if not taints[1:]:
+    if len(taints) <= 1:
         return short_text(taints[0].text, taints[0].cause)
     keys = list(dict.fromkeys(taint.cause.key.removeprefix("node-role.kubernetes.io/") for taint in taints))
-    return f"Reserved by the {'taints' if keys[1:] else 'taint'} {format_names(keys, _MAX_TAINTS)}"
+    return f"Reserved by the {'taints' if len(keys) > 1 else 'taint'} {format_names(keys, _MAX_TAINTS)}"

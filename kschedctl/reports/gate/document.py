@@ -42,7 +42,7 @@ def documents(reports: Iterable[Gate], context: DocumentContext) -> Iterator[Rep
 
 def document(report: Gate, context: DocumentContext = _NO_CONTEXT) -> ReportDocument:
     """Lay out one report."""
-    summary_media = frozenset({OutputMedium.HTML} if report.scenarios[1:] else ())
+    summary_media = frozenset({OutputMedium.HTML} if len(report.scenarios) > 1 else ())
     blocks = [
         MediaSpecificBlock(summary_media, lambda: summary_table(report)),
         *(block for scenario in report.scenarios for block in _scenario_blocks(scenario)),
@@ -79,7 +79,7 @@ def summary_table(report: Gate) -> Table:
 def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
     """Yield the results of several scenarios, or the expectations of one. A pass also shows what the change does."""
     scenarios = sorted(report.scenarios, key=lambda scenario: scenario.passed)
-    if scenarios[1:]:
+    if len(scenarios) > 1:
         yield _results_table(scenarios)
     elif report.verdict == "no" and scenarios[0].findings:  # below a blocker alone, check marks would read as a pass
         yield from () if _is_stated_by_headline(scenarios[0]) else [_marked_expectations(scenarios[0])]
@@ -90,7 +90,7 @@ def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
     if not report.passed or is_withheld or any(caveat.voids_pass for caveat in report.all_caveats()):
         return
     is_certain = not any(caveat.is_open for caveat in report.all_caveats())
-    if not scenarios[1:]:
+    if len(scenarios) <= 1:
         has_advice = any(caveat.summary and caveat.next_step for caveat in report.all_caveats())
         yield _met_expectations(scenarios[0], lists_defaults=is_certain and not has_advice)
     scope_rows = dict.fromkeys(row for scenario in scenarios for row in sentences.scope_rows(scenario))

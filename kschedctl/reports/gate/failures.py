@@ -128,8 +128,8 @@ def workload_state(scenario: ScenarioResult, entry: Blocked) -> str:
     if finding.failed:
         noun = entry.during.removesuffix("-loss")
         names = " and ".join(finding.failed)
-        names = names if noun in names or finding.failed[1:] else f"{noun} {names}"
-        return f"if {names} {'fail' if finding.failed[1:] else 'fails'}, {state}"
+        names = names if noun in names or len(finding.failed) > 1 else f"{noun} {names}"
+        return f"if {names} {'fail' if len(finding.failed) > 1 else 'fails'}, {state}"
     nodes = nodes_phrase(finding.drained)
     action = f"{'upgrading' if entry.during == 'upgrade' else 'draining'} {nodes}"
     if entry.stage == "evict":

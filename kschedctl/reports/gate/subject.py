@@ -137,11 +137,11 @@ def _fixes(report: Gate) -> list[FixReport]:
     if report.passed:
         # These remove a doubt. The doubt about orders states its own fix, which has no proposal.
         return [fix for fix in report.fixes if fix.proposal]
-    fixes = [fix for fix in report.fixes[:1] if report.scenarios[1:] and fix.steps]
+    fixes = [fix for fix in report.fixes[:1] if len(report.scenarios) > 1 and fix.steps]
     for scenario in report.failed:
         if scenario.simulation is not None:
             own_fixes = with_workload_fixes(scenario.fixes_for_question, scenario.simulation)
-            if report.failed[1:]:
+            if len(report.failed) > 1:
                 from kschedctl.diagnosis.advice.search.proof import beside_other_failures  # slow to import
 
                 own_fixes = [beside_other_failures(fix, fix.proof) for fix in own_fixes]
@@ -212,6 +212,7 @@ def _notes(scenario: ScenarioResult) -> Iterator[str]:
         # Another team's pods would be on the screen of every release. The wide view lists them.
         pods = [pod for pod in pods if pod.partition("/")[0] in namespaces]
     if pods:
-        yield f"{format_names(pods)} {'were' if pods[1:] else 'was'} already pending, which does not fail this gate"
+        verb = "were" if len(pods) > 1 else "was"
+        yield f"{format_names(pods)} {verb} already pending, which does not fail this gate"
     if scenario.excused:
         yield sentences.excused_text(scenario)

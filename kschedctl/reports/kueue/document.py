@@ -56,9 +56,9 @@ def _admitted_rows(decision: KueueDecision) -> Iterator[tuple[str, str]]:
     for index, pod_set in enumerate(decision.pod_sets):
         text = plural(pod_set.requested, "pod")
         text = text if pod_set.admitted == pod_set.requested else f"{pod_set.admitted} of {text}"
-        text += f" of {pod_set.name}" if decision.pod_sets[1:] else ""
+        text += f" of {pod_set.name}" if len(decision.pod_sets) > 1 else ""
         if flavors := list(dict.fromkeys(pod_set.flavors.values())):
-            text += f" in {'flavors' if flavors[1:] else 'flavor'} {format_names(flavors)}"
+            text += f" in {'flavors' if len(flavors) > 1 else 'flavor'} {format_names(flavors)}"
         if pod_set.node_selector:
             text += f", with nodeSelector {','.join(f'{key}={value}' for key, value in pod_set.node_selector.items())}"
         yield "" if index else "admitted", text
@@ -67,7 +67,7 @@ def _admitted_rows(decision: KueueDecision) -> Iterator[tuple[str, str]]:
 
 
 def _waiting_blocks(decision: KueueDecision, queue: str) -> Iterator[Block]:
-    if decision.shortages[1:]:
+    if len(decision.shortages) > 1:
         columns = [Column("flavor", CellKind.NAME_CUT, merge_repeats=True), Column("reason")]
         rows = [Row([shortage.flavor, shortage.message]) for shortage in decision.shortages]
         yield Table(columns, rows, row_noun="reason", limits=SHORT_ROW_LIMITS)
@@ -75,7 +75,7 @@ def _waiting_blocks(decision: KueueDecision, queue: str) -> Iterator[Block]:
     users_by_quota = group_pairs(((user.flavor, user.resource), user) for user in decision.quota_users)
     for index, ((flavor, resource), users) in enumerate(users_by_quota.items()):
         names = [_user_text(user, decision) for user in users]
-        others = ", and others" if names[3:] else ""
+        others = ", and others" if len(names) > 3 else ""
         facts.append(("" if index else "in use", f"{resource} in {flavor}: {', '.join(names[:3])}{others}"))
     if decision.pods_that_fit:
         facts.append(("fits now", f"{decision.pods_that_fit} of its {plural(decision.pod_sets[0].requested, 'pod')}"))

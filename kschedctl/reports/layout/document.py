@@ -133,7 +133,7 @@ class ReasonsForPods(Struct, frozen=True):
         """The rows, with a single last one for all nodes that are ruled out anyway."""
         rows = self.rows
         ruled_out = [row for row in rows if row.ruled_out_by]
-        if ruled_out[1:] or any((row.screen_lines or row.lines)[1:] for row in ruled_out):
+        if len(ruled_out) > 1 or any(len(row.screen_lines or row.lines) > 1 for row in ruled_out):
             rules = list(dict.fromkeys(rule for row in ruled_out for rule in row.ruled_out_by))
             nodes = [node for row in ruled_out for node in row.nodes]
             first, *others = rules[:_MAX_RULES] + ["another selector or taint"] * (len(rules) > _MAX_RULES)

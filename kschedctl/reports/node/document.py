@@ -91,9 +91,9 @@ def _requests_table(node: NodeRoom, groups: Sequence[Sequence[WorkloadOnNode]]) 
     totals = [_total_text(node, resource) for resource in resources]
     rows = [Row(["All pods", *totals])]
     for group in groups:
-        title = plural(len(group), group[0].workload.kind) if group[1:] else short_name(group[0].workload)
+        title = plural(len(group), group[0].workload.kind) if len(group) > 1 else short_name(group[0].workload)
         if group[0].workload.kind == "Node":
-            title = "Static pods" if group[1:] else f"Static pods in {group[0].workload.namespace}"
+            title = "Static pods" if len(group) > 1 else f"Static pods in {group[0].workload.namespace}"
         rows.append(Row([title, *(_requests_text(group, resource) for resource in resources)]))
     return Table(columns, rows, row_noun="row")
 

@@ -234,7 +234,7 @@ def _state_evidence(report: NodeExplanation) -> Iterator[str]:
     elif report.state == "removing" and report.taints:
         yield f"It is tainted {format_names(report.taints, 2)}."
     elif report.state == "cordoned" and (pending := report.drain.cluster.already_pending):
-        yield f"Meanwhile, {format_names(pending, 2)} {'are' if pending[1:] else 'is'} pending."
+        yield f"Meanwhile, {format_names(pending, 2)} {'are' if len(pending) > 1 else 'is'} pending."
     elif report.exhausted and not report.departing:
         yield f"It has no {' and no '.join(report.exhausted)} left."
 
@@ -279,7 +279,7 @@ def _drain_evidence(report: NodeExplanation) -> Iterator[str]:
 def _warnings(report: NodeExplanation) -> Iterator[str]:
     """Say what the table of requests does not show: stuck pods, pods that count for nothing, and data on the node."""
     if report.fault is None and (names := list(report.stuck_pods)):
-        others = f" The same node has {plural(len(names) - 1, 'more stuck pod')}." if names[1:] else ""
+        others = f" The same node has {plural(len(names) - 1, 'more stuck pod')}." if len(names) > 1 else ""
         yield f"{names[0]} is unavailable: {report.stuck_pods[names[0]]}.{others}"
     for resource, count in report.unhealthy_devices.items():
         usable = report.node.allocatable.get(resource, 0)

@@ -182,7 +182,7 @@ def _changed_workloads_table(trend: CapacityTrend) -> Table:
     own_changes = [item for item in changed if not _follows_nodes(*item)]
     groups = list(grouped(taking_turns(own_changes, lambda item: item[0].pool), _row_key))
     # Within one pool, the change of a workload that spans several is largely chance.
-    groups.sort(key=lambda same: -abs(_added(same, "cpu")) if same[1:] else 0)
+    groups.sort(key=lambda same: -abs(_added(same, "cpu")) if len(same) > 1 else 0)
     groups += grouped((item for item in changed if _follows_nodes(*item)), lambda item: item[0].pool)
     rows = list(map(_workload_row, groups))
     numbers = [Column(title, CellKind.NUMBER) for title in (PODS, *MAIN_RESOURCES)]
@@ -221,7 +221,7 @@ def _workload_row(changes: Sequence[_PoolChange]) -> Row:
     place = pool_name(pool)
     if any(other is not pool for other, _ in changes):
         place = plural(len(changes), "pool")
-    elif changes[1:]:
+    elif len(changes) > 1:
         title = plural(len(changes), "DaemonSet")
     pods = sum(trend.before.get(PODS, 0) for _, trend in changes)
     added = (difference_text(name, _added(changes, name)) for name in MAIN_RESOURCES)

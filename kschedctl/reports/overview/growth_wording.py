@@ -59,7 +59,7 @@ def limit_sentences(report: CapacityOverview, growth: Growth) -> Iterator[str]:
     safe = report.growth_after_node_loss
     if safe and growth.percent:
         failing = [pool for pool in report.ranked_pools if pool.movable_loss and pool.movable_loss.first]
-        if failing[1:]:
+        if len(failing) > 1:
             yield f"Pools {join_names(list(map(pool_name, failing)), 3)} have no spare node today."
         elif failing:
             yield f"{pool_title(report, failing[0])} has no spare node today."

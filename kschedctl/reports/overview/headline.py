@@ -38,7 +38,7 @@ def overview_headline(report: CapacityOverview) -> str:
     if not names_fullest_pool(report):
         return f"{_idle_clause(report)}, and {_loss_total(report)}"
     pool = _fullest_pool(report)
-    return f"{fullest_clause(report)}, and {_loss_total(report, pool) if report.pools[1:] else loss_clause(pool)}"
+    return f"{fullest_clause(report)}, and {_loss_total(report, pool) if len(report.pools) > 1 else loss_clause(pool)}"
 
 
 def names_fullest_pool(report: CapacityOverview) -> bool:
@@ -51,7 +51,7 @@ def fullest_clause(report: CapacityOverview) -> str:
     """Name the pool with the largest requested share of any resource."""
     pool = _fullest_pool(report)
     title = pool_title(report, pool)
-    if not (report.pools[1:] and pool.resources):
+    if not (len(report.pools) > 1 and pool.resources):
         return fullness_clause(pool, title)
     text = f"{title} is the fullest at {pool.requested_share:.0%} ({resource_title(pool.fullest)})"
     # An autoscaler packs its pools, so a high figure says little without the limit.
@@ -87,7 +87,7 @@ def _loss_total(report: CapacityOverview, subject: PoolOverview | None = None) -
     """Count the pools with the worst result of a node loss. The sentence has already named its `subject`."""
 
     def counted(pools: list[PoolOverview], of_one: str, of_several: str = "") -> str:
-        if pools[1:]:
+        if len(pools) > 1:
             return f"{len(pools)} of {len(report.pools)} pools {of_several or of_one}"
         return of_one if pools[0] is subject else f"{lower_first(pool_title(report, pools[0]))} {of_one}"
 
@@ -101,7 +101,7 @@ def _loss_total(report: CapacityOverview, subject: PoolOverview | None = None) -
     if any(pool.pods_without_controller for pool in report.pools):
         return "some pods would not be replaced after a node loss"
     exception = " except for pods that cannot move" if report.set_aside.pinned else ""
-    return f"{'every pool' if report.pools[1:] else 'the cluster'} survives a node loss{exception}"
+    return f"{'every pool' if len(report.pools) > 1 else 'the cluster'} survives a node loss{exception}"
 
 
 def leading_pool(report: CapacityOverview) -> PoolOverview:

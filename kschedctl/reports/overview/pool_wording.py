@@ -30,9 +30,9 @@ def pool_name(pool: PoolOverview | ComparedPool) -> str:
 
 def pool_title(report: CapacityOverview, pool: PoolOverview) -> str:
     """Name a pool at the start of a sentence."""
-    if pool.pool or (pool.role and report.pools[1:]):
+    if pool.pool or (pool.role and len(report.pools) > 1):
         return f"Pool {pool_name(pool)}"
-    return "The pool of unlabeled nodes" if report.pools[1:] else "The cluster"
+    return "The pool of unlabeled nodes" if len(report.pools) > 1 else "The cluster"
 
 
 def growth_text(growth: Growth | None) -> str:

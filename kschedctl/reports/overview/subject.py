@@ -146,10 +146,10 @@ def _sentences(report: CapacityOverview) -> Iterator[str]:
         if (clause := growth_clause(report, growth)) != overview_headline(report):
             yield f"{clause}."
         yield from limit_sentences(report, growth)
-    if report.pools[1:] and not (names_fullest_pool(report) or report.since):
+    if len(report.pools) > 1 and not (names_fullest_pool(report) or report.since):
         yield f"{fullest_clause(report)}."
     if pool.largest_pod and not growth:
-        place = f" in {lower_first(pool_title(report, pool))}" if report.pools[1:] else ""
+        place = f" in {lower_first(pool_title(report, pool))}" if len(report.pools) > 1 else ""
         yield f"The largest pod that fits{place} requests {largest_pod_text(pool)}."
         if pool.room:
             yield "Usable room counts only more pods of the present sizes."
@@ -163,7 +163,7 @@ def _warnings(report: CapacityOverview) -> Iterator[str]:
     """Name what a pool's row hides."""
     nodes = sorted((node for pool in report.pools for node in pool.full_nodes), key=lambda node: -node.load.share)
     yield from map(full_node_sentence, nodes[:1])
-    if nodes[1:]:
+    if len(nodes) > 1:
         yield f"Nor can some pods on {format_names([node.node for node in nodes[1:]], 2)}."
     if unready := report.unready_nodes:
         noun, verb = ("Node", "is") if len(unready) == 1 else ("Nodes", "are")

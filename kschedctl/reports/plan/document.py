@@ -92,9 +92,9 @@ def _replacement_document(report: NodePlan, pool: PoolReplacement, context: Docu
     subject = replacement.pool_subject(report, pool)
     screen_blocks: list[Block]
     if subject.overview is None:
-        tables = [replacement.comparison_table(pool)] if pool.options[1:] else []
+        tables = [replacement.comparison_table(pool)] if len(pool.options) > 1 else []
         screen_blocks = [*tables] or [facts]
-    elif pool.options[1:]:
+    elif len(pool.options) > 1:
         tables = [pool_table(replacement.changed_pools(report, pool))]
         screen_blocks = []
     else:

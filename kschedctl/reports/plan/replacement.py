@@ -114,7 +114,7 @@ def _without_any_move(
     if not (count and pool.searched):
         return subject
     fit = f"The requests of pool {pool.pool} fit on {_nodes_text(count, cheapest.node_type)}{_cost_text(cost)}"
-    if obstacle.kind == "not-collected" or report.verdict != "no" or not pool.options[1:]:
+    if obstacle.kind == "not-collected" or report.verdict != "no" or len(pool.options) <= 1:
         return replace(subject, warnings=[f"{fit}."])
     return replace(subject, first_obstacle=Statement(f"{fit}, but the move is blocked: {obstacle.reason}"))
 
@@ -221,7 +221,7 @@ def _minimum_warnings(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
 
 def _failure_text(pool: PoolReplacement) -> str:
     best = pool.options[0]
-    if pool.options[1:] and not best.fits:
+    if len(pool.options) > 1 and not best.fits:
         return f"None of {len(pool.options)} node types for pool {pool.pool} fits all pods"
     if pool.searched:
         return f"No plan found for pool {pool.pool} on {best.node_type or 'its node type'}"
@@ -229,7 +229,7 @@ def _failure_text(pool: PoolReplacement) -> str:
 
 
 def _other_types_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
-    if pool.options[1:]:
+    if len(pool.options) > 1:
         return NextStep.untested(
             f"If these pods can use pool {pool.pool}, add a node type that suits them to the catalog"
         )
@@ -247,11 +247,11 @@ def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
     has_other_changes = any(not change.startswith("replace-pool") for change in report.changes)
     rollouts = "roll out the other changes, " if has_other_changes else ""
     elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
-    drained = "one node at a time" if pool.removed[1:] else "it"
+    drained = "one node at a time" if len(pool.removed) > 1 else "it"
     instruction = f"{first} {nodes}, {rollouts}then drain and delete {drained}"
     price = f"The drains move {plural(pool.moved, 'pod')}{elsewhere}." if pool.moved else "No pod has to move."
     action = StepAction(instruction, [price])
-    if report.safety.minimum and pool.options[1:]:  # the node types need the rows of the command
+    if report.safety.minimum and len(pool.options) > 1:  # the node types need the rows of the command
         action = StepAction(instruction, [price, "To save the plan, add --survive today --save-fix FILE."])
     elif report.safety.minimum:
         command = shown_plan_command(["plan"], ["--save-fix", "pool-plan.yaml"], report)
@@ -307,7 +307,7 @@ def _leading_table(report: NodePlan, pool: PoolReplacement) -> Table:
     """Tabulate the pools before and after. In a comparison, each node type is one such outcome."""
     pools = changed_pools(report, pool)
     today = f"Now: {_today_text(pool)}"
-    if pool.options[1:]:
+    if len(pool.options) > 1:
         table = comparison_table(pool)
         own = pools[0]
         if share := own.share_cell(own.fullest):

@@ -75,7 +75,7 @@ def present_risk_sentences(safety: PlanSafety) -> Iterator[str]:
     """Say what fails with or without a plan."""
     names = workload_names(safety.already_failing)
     if pools := safety.failing_pools:
-        subject = f"Pools {join_names(pools)} have" if pools[1:] else f"Pool {pools[0]} has"
+        subject = f"Pools {join_names(pools)} have" if len(pools) > 1 else f"Pool {pools[0]} has"
         yield f"{subject} no spare node, today or afterward."
     elif safety.already_failing and safety.as_today:
         yield f"A node loss already leaves pods of {names} pending today."

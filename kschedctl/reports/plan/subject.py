@@ -154,7 +154,7 @@ def _success_evidence(report: NodePlan) -> Iterator[str]:
     for entry in blocked_of_groups((), report.pending_without)[:1]:
         pods = plural(sum(group.count for group in report.pending_without), "pod")
         name = short_name(entry.workload)
-        if report.pending_without[1:] or report.pending_without[0].other_workloads:
+        if len(report.pending_without) > 1 or report.pending_without[0].other_workloads:
             subject = f"{pods} cannot be scheduled, starting with {name}"
         else:
             subject = f"{name if entry.workload.kind == 'Pod' else f'{pods} of {name}'} cannot be scheduled"

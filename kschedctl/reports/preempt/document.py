@@ -91,7 +91,7 @@ def screen_blocks(report: Preemption) -> Iterator[Block]:
         yield members_table(report.group, is_brief=True)
     if report.replicas is not None:  # the choice of node is that of one pod
         return
-    if report.candidates[1:]:
+    if len(report.candidates) > 1:
         yield _candidates_table(report, show_all=False)
     elif report.no_candidates and not _repeats_why_not(report):
         title = "preemption does not help" + (" elsewhere" if report.candidates else "")

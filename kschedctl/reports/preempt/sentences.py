@@ -45,7 +45,7 @@ def verdict(report: Preemption) -> str:
     text = _running_pod_text(report) if is_about_running_pod(report) else _outcome_text(report)
     if not pdbs:
         return text
-    return f"{text}, which violates {'PDBs' if pdbs[1:] else 'PDB'} {join_names(pdbs, 2)}"
+    return f"{text}, which violates {'PDBs' if len(pdbs) > 1 else 'PDB'} {join_names(pdbs, 2)}"
 
 
 def replicas_verdict(report: Preemption, replicas: ReplicaPreemptions) -> str:

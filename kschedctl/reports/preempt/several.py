@@ -165,7 +165,7 @@ def _preemptions_table(preempting: Sequence[Preemption]) -> Table:
         if report.replicas is not None and (victims := report.replicas.victims):
             names = [victim.full_name for victim in victims]
             nodes = list(dict.fromkeys(victim.evicted_from for victim in victims))
-        nodes_text = plural(len(nodes), "node") if nodes[1:] else nodes[0]
+        nodes_text = plural(len(nodes), "node") if len(nodes) > 1 else nodes[0]
         rows.append(Row([pod_label(report.pod), nodes_text, join_names(names or ["none"], 2)]))
     columns = [Column("pod", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("victims")]
     return Table(columns, rows, row_noun="pod")

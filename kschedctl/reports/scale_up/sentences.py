@@ -102,7 +102,7 @@ def _node_lines(groups: Sequence[NewNodeGroup]) -> Iterator[str]:
         groups_by_node_type.setdefault((pool_title(group.autoscaler, group.pool), node_type_text), []).append(group)
     for (pool, node_type_text), zone_groups in groups_by_node_type.items():
         zones_text = ", ".join(
-            f"{len(zone_group.nodes)} in {zone_group.zone}" if zone_groups[1:] else zone_group.zone
+            f"{len(zone_group.nodes)} in {zone_group.zone}" if len(zone_groups) > 1 else zone_group.zone
             for zone_group in zone_groups
             if zone_group.zone
         )

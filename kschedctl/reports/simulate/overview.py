@@ -137,7 +137,7 @@ def _is_about_loss(report: Simulation, subject: ScreenSubject, answer: Answer) -
     earlier = already_pending_workloads(report)
     if all(entry.workload in earlier for entry in answer.blocked):
         return bool(answer.blocked) and not (report.cluster.blockers or report.not_judged)
-    return bool(answer.blocked[1:] and stated_causes(subject, answer)[0].entries)
+    return bool(len(answer.blocked) > 1 and stated_causes(subject, answer)[0].entries)
 
 
 def _of_loss(report: Simulation, subject: ScreenSubject, answer: Answer) -> tuple[ScreenSubject, Answer]:

@@ -197,7 +197,7 @@ def condition_text(changes: Sequence[str]) -> str:
     targets = [target.removesuffix(" (unreachable)") for kind, target in kinds_and_targets if kind in kinds]
     names = format_names([target.replace(f"{ZONE}=", "zone ") for target in targets], 2)
     template = _CONDITIONS[min(kinds)]
-    condition = (template.replace("fails", "fail") if targets[1:] else template).format(names)
+    condition = (template.replace("fails", "fail") if len(targets) > 1 else template).format(names)
     return condition if len(kinds) == 1 and len(condition) <= _MAX_CONDITION else "with the simulated changes"
 
 
@@ -208,7 +208,7 @@ def lost_pod_warnings(report: Simulation) -> Iterator[str]:
     removed = [pod for pod in report.lost if pod not in preempted]
     for pods, fate in ((preempted, "preempted and lost"), (removed, "lost")):
         if pods:
-            pronoun = "them" if pods[1:] else "it"
+            pronoun = "them" if len(pods) > 1 else "it"
             yield f"{format_names(pods)} would be {fate}, because no controller recreates {pronoun}."
 
 

@@ -172,7 +172,7 @@ def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterat
     if Trait.CAPACITY in step.kind.traits and step.kind != FixKind.UNCORDON and not step.evidence:
         return
     settings = _evidence_settings(step) or _patched_settings(step, definitions)
-    is_for_all = len(fix.helps) == 1 or not fix.steps[1:]
+    is_for_all = len(fix.helps) == 1 or len(fix.steps) <= 1
     workload_keys = step.workloads or (fix.helps if is_for_all else ())
     settings_by_workload = {named(key): list[Setting]() for key in sorted(workload_keys)}
     shared_settings = []
@@ -282,7 +282,7 @@ def _step_report(
     return RemedyChange(
         kind=first.kind.value,
         text=_instruction(steps) if scope == "workload" else _with_places(steps),
-        subject="" if steps[1:] else first.subject,
+        subject="" if len(steps) > 1 else first.subject,
         risk=str(highest_risk(steps)),
         consequence=join_sentences(
             *loss_sentences(_losses(steps)),
@@ -381,7 +381,7 @@ def _new_nodes(
         count_by_zone = counts[name]
         zones = sorted(filter(None, count_by_zone)) if names_zones else []
         zone_text = f" in {zone_phrase(zones[0])}" if len(zones) == 1 else ""
-        if zones[1:]:
+        if len(zones) > 1:
             zone_text = f": {', '.join(f'{count_by_zone[zone]} in {zone_phrase(zone)}' for zone in zones)}"
         lacks_pool = definitions.cluster.find(NodePool, nodes[name].metadata.labels.get(NODE_POOL, "")) is None
         text = add_nodes_text(nodes[name], count_by_zone.total(), continues=bool(phrases), lacks_pool=lacks_pool)

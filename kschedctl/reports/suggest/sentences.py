@@ -21,7 +21,7 @@ def fix_sections(fixes: Sequence[FixReport]) -> Iterator[Block]:
         (action,) = step.actions
         placement = fix.placement
         assert placement is not None
-        feasible = f", {plural(len(placement.nodes), 'node')} feasible" if placement.nodes[1:] else ""
+        feasible = f", {plural(len(placement.nodes), 'node')} feasible" if len(placement.nodes) > 1 else ""
         rows = [
             ("risk", fix.risk),
             ("effect", " ".join([*action.price, *step.limits])),

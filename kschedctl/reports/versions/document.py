@@ -202,7 +202,7 @@ def _subject(report: Report) -> ScreenSubject:
             if any(other.workload == entry.workload for other in _entries(answer))
         ]
         outcome = predicted_state(entry) if isinstance(report, SimulationVersions) else _pod_state(report, entry)
-        return f"{outcome} in {'both ' if versions[1:] else ''}{' and '.join(versions)}"
+        return f"{outcome} in {'both ' if len(versions) > 1 else ''}{' and '.join(versions)}"
 
     if isinstance(report, ExplanationVersions):
         subject = ScreenSubject(

@@ -46,4 +46,4 @@ def already_pending_facts(cluster: ClusterSummary, *, is_only_cause: bool = Fals
 def already_pending_warnings(cluster: ClusterSummary) -> Iterator[str]:
     """Name the pods that were pending before any change, and still are."""
     if pods := cluster.already_pending:
-        yield f"{join_names(pods, 2)} {'are' if pods[1:] else 'is'} already pending."
+        yield f"{join_names(pods, 2)} {'are' if len(pods) > 1 else 'is'} already pending."

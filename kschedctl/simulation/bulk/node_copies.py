@@ -1,7 +1,4 @@
-"""Count how many equivalent pods fit on a node by filtering many hypothetical versions of it at once.
-
-In this module, a "world" is one hypothetical row: a node with some number of added pods.
-"""
+"""Count how many equivalent pods fit on a node by filtering many hypothetical versions of it at once."""
 
 from __future__ import annotations
 

@@ -106,7 +106,7 @@ def _leave_departing_nodes(api_state: ApiState, daemon_set: DaemonSet) -> None:
     for pod in pods:
         api_state.delete_pod(pod, reason=FreedBy.DELETION)
     if names := sorted(set(map(pinned_node, pods))):
-        subject = f"Nodes {format_names(names)}, which have" if names[1:] else f"Node {names[0]}, which has"
+        subject = f"Nodes {format_names(names)}, which have" if len(names) > 1 else f"Node {names[0]}, which has"
         note = DeletionNote(f"DaemonSet updates finish only after the deletion of {subject} just become unreachable")
         api_state.notes += [] if note in api_state.notes else [note]
 

@@ -55,7 +55,7 @@ class Obstacle(Struct, frozen=True):
     def taint_names(self) -> str:
         """The keys of the taints, as a phrase."""
         keys = list(dict.fromkeys(taint.key for taint in self.taints))
-        return f"the taint{'s' if keys[1:] else ''} {' and '.join(keys)}"
+        return f"the taint{'s' if len(keys) > 1 else ''} {' and '.join(keys)}"
 
     @property
     def advice(self) -> str:

@@ -149,7 +149,7 @@ def _digests(obj: TopLevel, document: Mapping[str, Any]) -> dict[str, str]:
 
 def _digest_key(path: FieldPath, document: Mapping[str, Any]) -> str:
     """Write a path as `field_digests` does, which names the containers of a Pod."""
-    if path[2:] and path[1] in CONTAINER_LISTS:
+    if len(path) > 2 and path[1] in CONTAINER_LISTS:
         name = value_at(document, pointer(*path[:3], "name"))
         return f"{path_text(path[:2])}[{name}].{path_text(path[3:])}".removesuffix(".")
     return path_text(path)

@@ -65,7 +65,7 @@ class DrainTrial(Struct, frozen=True):
     @property
     def title(self) -> str:
         """See `Trial.title`."""
-        return f"the drain of {'nodes' if self.nodes[1:] else 'node'} {format_names(self.nodes)}"
+        return f"the drain of {'nodes' if len(self.nodes) > 1 else 'node'} {format_names(self.nodes)}"
 
     def simulate(self, simulator: Simulator) -> DrainSimulation:
         """See `Trial.simulate`."""

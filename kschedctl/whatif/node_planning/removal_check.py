@@ -168,7 +168,7 @@ def failure_reason(failure: FatalFailure) -> KeepReason:
     if failure.skip_reason:
         return KeepReason(KeepReasonCode.FAILURE, failure.skip_reason)
     pod = next((pod for pod in failure.pending if pod.event_reasons), failure.pending[0])
-    lost = " and ".join(failure.failed) if failure.zones or failure.failed[1:] else "a node"
+    lost = " and ".join(failure.failed) if failure.zones or len(failure.failed) > 1 else "a node"
     effect = f"losing {lost} leaves {pod.workload.full_name} pending"
     limits = ", ".join(limit_names(pod))
     return KeepReason.of_effect(KeepReasonCode.FAILURE, f"{effect} (due to {limits})" if limits else effect)

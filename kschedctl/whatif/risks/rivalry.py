@@ -51,7 +51,7 @@ def have_no_rivals(result: SimulationResult) -> bool:
     with_volumes = [record for record in records if any(claim_uses(record.pod))]
     return (
         len(set(ports)) == len(ports)
-        and not with_volumes[1:]
+        and len(with_volumes) <= 1
         and all(_is_on_its_own(record, kinds) for record in kinds)
     )
 

@@ -89,7 +89,7 @@ def with_counted_jobs(result: ExpectationResult, reach: ChangeReach) -> Expectat
         names = [key.full_name for key, own in hosts.items() if not own.isdisjoint(nodes)]
         if violation.is_excusable or not names:
             return violation
-        subject = f"Jobs {format_names(names, 2)} count" if names[1:] else f"Job {names[0]} counts"
+        subject = f"Jobs {format_names(names, 2)} count" if len(names) > 1 else f"Job {names[0]} counts"
         premise = f"{subject} as lasting, for lack of a spec.activeDeadlineSeconds of at most {MAX_SHORT_SECONDS}."
         return replace(violation, premises=(premise,))
 

@@ -86,7 +86,7 @@ def uneven_wording(
     reason, advice = _spread_cause(
         expectation, pods, noun, len(counts), emptiest, had_old_pods=has_rolled and workload.kind == "Deployment"
     )
-    evidence = ([placement] if counts[1:] else []) + [f"The scenario expects {expected}."]
+    evidence = ([placement] if len(counts) > 1 else []) + [f"The scenario expects {expected}."]
     return Wording(f"{workload.full_name} {state}, because {reason}", tuple(evidence), advice)
 
 

@@ -94,12 +94,12 @@ def _failure_finding(failure: FatalFailure, pods: Sequence[TrackedPod], failure_
     def describe(own_pods: Sequence[TrackedPod], keys: Sequence[WorkloadKey]) -> Violation:
         subject = f"{plural(pod_count(own_pods), 'pod')} of {format_names(list(map(str, keys)))}"
         effect = f"if {failure_text}, {subject} cannot be rescheduled"
-        workload = None if keys[1:] else keys[0]
+        workload = None if len(keys) > 1 else keys[0]
         return Violation.of_pods(effect, own_pods, workload=workload, failed=failure.failed)
 
     return replace(
         describe(pods, workloads),
-        parts=tuple(describe(own_pods, [key]) for key, own_pods in pods_by_workload.items() if workloads[1:]),
+        parts=tuple(describe(own_pods, [key]) for key, own_pods in pods_by_workload.items() if len(workloads) > 1),
         cause=cause_key(example_pod),
         size=pod_count([pod for pod in failure.pending if pod.workload in pods_by_workload]),
     )

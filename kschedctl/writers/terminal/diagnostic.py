@@ -71,7 +71,7 @@ def clipped(text: str) -> str:
 
 
 def _leading_sentences(sentences: Sequence[str], width: int) -> Sequence[str]:
-    while sentences[1:] and _row_count([Paragraph(" ".join(sentences))], width) > _EVIDENCE_ROWS:
+    while len(sentences) > 1 and _row_count([Paragraph(" ".join(sentences))], width) > _EVIDENCE_ROWS:
         sentences = sentences[:-1]
     return list(map(clipped, sentences))
 
@@ -87,7 +87,7 @@ def _steps(diagnostic: Diagnostic, width: int, max_rows: int, wide_command: str)
         is_pasteable = any(
             action.commands or any(map(paragraphs.edit_lines, action.edits)) for action in first.actions
         )
-        if _row_count(whole, width) > max_rows and (is_pasteable or first.actions[1:]):
+        if _row_count(whole, width) > max_rows and (is_pasteable or len(first.actions) > 1):
             yield from _outline(first, width, wide_command)
         else:
             _, *alternatives = with_best_alternatives([first, *(step for step in others if len(step.actions) == 1)])
@@ -109,7 +109,7 @@ def _outline(step: NextStep, width: int, wide_command: str) -> list[Paragraph]:
         replace(paragraph, commands=(), edits=[ShownEdit(edit.location) for edit in paragraph.edits[:1]])
         for paragraph in paragraphs.step_paragraphs(step)
     ]
-    while shown[2:] and _row_count(shown, width) > _OUTLINE_ROWS:
+    while len(shown) > 2 and _row_count(shown, width) > _OUTLINE_ROWS:
         shown.pop()
     omitted = "the whole change" if len(step.actions) == 1 else f"the {len(step.actions)} changes in full"
     if not wide_command:

@@ -219,7 +219,7 @@ def _screen_parts(document: ReportDocument, display: DisplayOptions, limits: Scr
         yield from _spaced_block(block if is_asked_for else _shortened(block, limits.entries), display, medium)
     yield from _spaced_passages(screen_passages(below_tables, width, limits, display.wide_command), display)
     changes = document.changes
-    if changes[1:] and len("; ".join(changes)) > _MAX_CHANGES_LINES * width:
+    if len(changes) > 1 and len("; ".join(changes)) > _MAX_CHANGES_LINES * width:
         changes = [plural(len(changes), "change")]
     # Commands and -o wide have the full node names, so the one row of the footer need not explain the short ones.
     yield from _footer(replace(document, node_suffix=""), changes, "More: -o wide" if document.header_line else "")

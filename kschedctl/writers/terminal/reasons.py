@@ -87,7 +87,7 @@ def _short_lists(lists: Sequence[Sequence[str]], width: int, display: DisplayOpt
     cells: list[tuple[str, ...]] = []
     for names in ([short_name_by_name[name] for name in names] for names in lists):
         line = fit_names(names, width)
-        cells.append((names[0], f"and {len(names) - 1} more") if len(line) > width and names[1:] else (line,))
+        cells.append((names[0], f"and {len(names) - 1} more") if len(line) > width and len(names) > 1 else (line,))
     return cells
 
 

@@ -87,7 +87,7 @@ class _ColumnData(Struct, frozen=True):
         if width is None or self.is_first:
             return lists
         return [
-            [(plural(len(names), "node"), "")] if names[1:] and _narrowest_width(names) > width else names
+            [(plural(len(names), "node"), "")] if len(names) > 1 and _narrowest_width(names) > width else names
             for names in lists
         ]
 
@@ -131,7 +131,7 @@ class _ColumnData(Struct, frozen=True):
             first_node_widths = (
                 first_node_width(names if self.is_first else names[:1]) or len(_NONE) for names in self.name_lists()
             )
-            counts = (len(plural(len(names), "node")) for names in self.name_lists() if names[1:])
+            counts = (len(plural(len(names), "node")) for names in self.name_lists() if len(names) > 1)
             return min(self.natural_width, max([len(self.title), *first_node_widths, *counts]))
         if self.column.kind is CellKind.TEXT:
             return min(self.natural_width, max(self.min_width(break_words=False), _READABLE_TEXT))

@@ -199,9 +199,9 @@ class CompanyCluster:
         )
         yield from running(annotated(workload, namespace=namespace), *hosts, zones=self._zones)
         yield m.manifest("v1", "Service", name, namespace, spec={"selector": {"app": name}, "ports": [{"port": 80}]})
-        if hosts[1:] and self._rng.random() < 0.6:
+        if len(hosts) > 1 and self._rng.random() < 0.6:
             yield annotated(m.pdb(name, maxUnavailable=1), namespace=namespace)
-        if hosts[3:] and self._rng.random() < 0.7:
+        if len(hosts) > 3 and self._rng.random() < 0.7:
             target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
             bounds = {"scaleTargetRef": target, "minReplicas": 2, "maxReplicas": 3 * len(hosts)}
             yield m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", name, namespace, spec=bounds)

@@ -43,7 +43,7 @@ def test_rows_totals_and_json_agree(seed):
         )
     failing = [pool["pool"] for pool in report["pools"] if not pool["nodeLoss"]["survives"]]
     counted = (
-        f"{len(failing)} of {len(sizes)} pools" if failing[1:] else f"[Pp]ool {''.join(failing)}( is [^,]*, and)?"
+        f"{len(failing)} of {len(sizes)} pools" if len(failing) > 1 else f"[Pp]ool {''.join(failing)}( is [^,]*, and)?"
     )
     assert re.search(f"{counted} cannot lose a node" if failing else "every pool survives", text)
     assert f"Pool p{sizes.index(max(sizes))} is the fullest" in text

@@ -47,7 +47,7 @@ def describe_holders(claims: Iterable[ResourceClaim]) -> ClaimsByDevice:
     holders_by_device: dict[DeviceId, list[str]] = {}
     for claim in claims:
         pods = [consumer.name for consumer in claim.status.reserved_for if consumer.resource == "pods"]
-        pod_suffix = f" (pod{'s' if pods[1:] else ''} {format_names(pods, 2)})" if pods else ""
+        pod_suffix = f" (pod{'s' if len(pods) > 1 else ''} {format_names(pods, 2)})" if pods else ""
         for device in _allocated_device_ids(claim.status.allocation):
             holders_by_device.setdefault(device, []).append(claim.full_name + pod_suffix)
     return holders_by_device

@@ -292,7 +292,7 @@ class NominatedPodRejections(Struct, frozen=True, dict=True):
         records = self.filters.rows.cluster.pods.records
         pods = [records[pod] for pod in self.nominated_pods[:, position].tolist() if pod >= 0]
         pod_names_text = " and ".join(pod.full_name for pod in pods)
-        pod_noun = "pods" if pods[1:] else "pod"
+        pod_noun = "pods" if len(pods) > 1 else "pod"
         return tuple(
             Detail(detail.plugin, detail.reason, reason_text, reason_text, cause=detail.cause)
             for detail in self.filters.row_details(position, plugin_states)

@@ -168,7 +168,7 @@ class DraftBuilder:
     def without_unneeded(self, steps: Steps, simulations: Sequence[FailedSimulation]) -> Steps:
         """Return the steps without those that the others make unnecessary."""
         if parts := self._question.parts:
-            doubtful = sorted(steps, key=lambda step: step.kind not in NODE_KINDS) if parts[1:] else []
+            doubtful = sorted(steps, key=lambda step: step.kind not in NODE_KINDS) if len(parts) > 1 else []
         else:
             # The last step was added because the others failed. Steps without a text add nodes, and the second of
             # two adds only the nodes that the first lacked.

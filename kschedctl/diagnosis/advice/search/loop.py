@@ -97,7 +97,7 @@ class _Search:
                 self._drafts.append(
                     Draft(self._builder.without_unneeded(steps, ()) if self._question.parts else steps)
                 )
-                if untried[1:] or (self._limits.max_fixes == 1 and not outcome.depends_on_order):
+                if len(untried) > 1 or (self._limits.max_fixes == 1 and not outcome.depends_on_order):
                     return
             elif not failing:
                 self._drafts.append(Draft(steps))

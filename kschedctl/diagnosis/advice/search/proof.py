@@ -107,7 +107,7 @@ class Judge:
             and _opens_drained_nodes(first, self._question.definitions)
         ):
             fix = replace(fix, cost=fix.cost * DRAINED_COST_FACTOR)
-        if (pod := self._question.pod) and first.text and not draft.steps[1:]:
+        if (pod := self._question.pod) and first.text and len(draft.steps) <= 1:
             fix = self._for_pod(replace(fix, scope="workload", target=pod.target), pod)
         elif fix.is_complete:
             fix = limited_by(fix, self.outcome(draft.steps))

@@ -161,9 +161,9 @@ def _release_steps(node_names: Sequence[str], keys: Iterable[WorkloadKey]) -> St
     """Let some workloads stop waiting for dead nodes. A DaemonSet wants a pod there for as long as the Node exists."""
     if all(key.kind != "DaemonSet" for key in keys):
         return tuple(map(_out_of_service_step, node_names))
-    subject = "nodes {} are" if node_names[1:] else "node {} is"
+    subject = "nodes {} are" if len(node_names) > 1 else "node {} is"
     text = f"Only if {subject.format(listed(node_names, 2))} permanently shut down, delete "
-    text += "those Nodes" if node_names[1:] else "that Node"
+    text += "those Nodes" if len(node_names) > 1 else "that Node"
     deletions = tuple(Delete(Reference("Node", "", name).path) for name in node_names)
     consequence = "Restore a node that may still run instead, since two pods could corrupt one volume."
     return (ChangeStep(FixKind.OUT_OF_SERVICE, text, changes=deletions, consequence=consequence),)

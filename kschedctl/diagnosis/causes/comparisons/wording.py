@@ -302,7 +302,7 @@ class _MismatchWording:
             return f"{subject} is for {_tolerated_text(toleration, str(field))}, but {holder} has the taint {taint}"
         subject = "it" if needs.object and needs.object.kind == "RuntimeClass" else _subject(needs)
         tainted_nodes = [node.name for node in self._facts.session.cluster.nodes.objects if taint in node.spec.taints]
-        if has.object and has.object.name in tainted_nodes and tainted_nodes[1:]:
+        if has.object and has.object.name in tainted_nodes and len(tainted_nodes) > 1:
             others = [name for name in tainted_nodes if name != has.object.name]
             holder = f"nodes {listed([has.object.name, *others], 2)}"
         return f"{subject} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"

@@ -56,12 +56,12 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
     def text(self) -> str:
         """See `BlockCause.text`."""
         by = f" by {self.controller.name}" if self.controller else ""
-        nodes = f"one of {NamedNodes(self.nodes)}" if self.nodes[1:] else NamedNodes(self.nodes)
+        nodes = f"one of {NamedNodes(self.nodes)}" if len(self.nodes) > 1 else NamedNodes(self.nodes)
         return f"it needs {nodes}, cordoned{by} for a drain that itself waits for pending pods"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        pdbs = f"PDBs {format_names(self.pdbs, 2)} allow" if self.pdbs[1:] else f"PDB {self.pdbs[0]} allows"
+        pdbs = f"PDBs {format_names(self.pdbs, 2)} allow" if len(self.pdbs) > 1 else f"PDB {self.pdbs[0]} allows"
         yield Remark("WaitingPdb", f"{pdbs} no eviction there until the pending pods start")
         yield Remark("Deadlock", "this is a deadlock, so waiting does not help")
 
@@ -72,7 +72,7 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
 
     @property
     def _how_to_resume(self) -> str:
-        if not self.nodes[1:]:
+        if len(self.nodes) <= 1:
             return "Before draining again, give those pods another node"
         if self.controller:
             return f"Resume with {self.controller.concurrency_field}: 1 in the {self.controller.kind}"
@@ -208,10 +208,10 @@ def with_cordon_purpose(origin: Origin, attempt: FailedAttempt) -> Origin:
     """
     node_name = attempt.nodes[0]
     if attempt.is_drained:
-        opening = "Drain fewer nodes at once, or add" if attempt.nodes[1:] else "Before draining, add"
+        opening = "Drain fewer nodes at once, or add" if len(attempt.nodes) > 1 else "Before draining, add"
         example = attempt.origins.example_node(attempt.nodes)
         parts = [HintPart(HintAction.COPY_NODE, f"Before draining, add a node like {example}", example)]
-        if attempt.nodes[1:]:
+        if len(attempt.nodes) > 1:
             parts.append(HintPart(HintAction.OTHER, "Drain fewer nodes at once"))
         return replace(origin, is_drained=True, hint=f"{opening} a node like {example}", hint_parts=tuple(parts))
     if attempt.main.cause.code == CauseCode.CORDONED and _has_local_volume(attempt):

@@ -186,4 +186,4 @@ def _setup_patch(node: Node, labels: _LabelsByNode, removed_taints: Sequence[Tai
 
 
 def _empty_nodes_text(names: Sequence[str]) -> str:
-    return f"the empty {'nodes' if names[1:] else 'node'} {format_names(names, 3)}"
+    return f"the empty {'nodes' if len(names) > 1 else 'node'} {format_names(names, 3)}"

@@ -65,7 +65,7 @@ def _fault_remark(fault: ReasonGroup, node_names: Sequence[str], attempt: Failed
     nodes = NamedNodes(node_names)
     scope = pools_scope(map(attempt.node, node_names))
     subject = f"{nodes} {scope}" if scope else str(nodes)
-    state = f"{subject} {'are' if node_names[1:] else 'is'} {node_state(fault.cause.key)}"
+    state = f"{subject} {'are' if len(node_names) > 1 else 'is'} {node_state(fault.cause.key)}"
     if not is_cause:
         return Remark("SomeNodesDown", f"{state}, but could hold only some of the missing pods")
     others = "no other node can take the pod"
@@ -135,7 +135,7 @@ def removed_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
     lost_nodes = own_nodes(attempt.decision.pod.pod, removed, attempt.cluster.objects.find).nodes
     if not lost_nodes or attempt.main.cause.key == HOSTNAME:
         return
-    if lost_nodes[1:]:
+    if len(lost_nodes) > 1:
         reason = f"{NamedNodes([node.name for node in lost_nodes], f'it can use {pools_scope(lost_nodes)}').are} gone"
     else:
         place = f"{lost_nodes[0].name} {pools_scope(lost_nodes)}".rstrip()

@@ -413,7 +413,7 @@ def _namespace_mismatch_text(term: AffinityTerm, namespaces: list[str], attempt:
     Return an empty string if the pods are in several `namespaces`, or if no required label explains the miss.
     """
     namespace = attempt.cluster.objects.find(Namespace, namespaces[0])
-    if namespace is None or namespaces[1:]:
+    if namespace is None or len(namespaces) > 1:
         return ""
     for rule in term.namespace_selector.requirements:
         value = namespace.metadata.labels.get(rule.key)

@@ -431,7 +431,7 @@ def _recorded_refusal(facts: PodFacts) -> Iterator[Offer]:
     groups = [reason.pool for reason in facts.pools.unknown]
     if not groups:
         return
-    empty = f"node groups {listed(groups, 2)} are" if groups[1:] else f"node group {groups[0]} is"
+    empty = f"node groups {listed(groups, 2)} are" if len(groups) > 1 else f"node group {groups[0]} is"
     reason = f"Cluster Autoscaler declined to add a node, although {empty} at 0 nodes"
     guess = "the autoscaler may not know which labels and resources the nodes of an empty group would have"
     yield Remark("ScaleUpDeclined", guess, _declaration_hint(groups, facts.demands), reason=reason)

@@ -157,7 +157,7 @@ def _usage_text(session: Session, workload: WorkloadKey, neighbor: _Neighbor, re
     )
     text = f"requests {request_text} {resource}, but uses {usage_text}"
     when = f"({sampled_at(neighbor.time)})"
-    if not replicas[1:]:
+    if len(replicas) <= 1:
         return f"on {node}, {workload.full_name} {text} {when}"
     if lowest == highest:
         return f"each {workload.full_name} pod {text} {when}"

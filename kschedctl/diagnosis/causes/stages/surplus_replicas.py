@@ -48,7 +48,7 @@ def surplus_remark(
     if not (pods := _pods_to_delete(_surplus_pods(stateful_set, key, store), refused, session)):
         return None
     names = [pod.name for pod in pods]
-    title = f"surplus {'pods' if names[1:] else 'pod'} {format_names(names)}"
+    title = f"surplus {'pods' if len(names) > 1 else 'pod'} {format_names(names)}"
     loaded = loaded_records(session.autoscaling.loaded).store.ownership.workload(key)
     was_surplus = not replicas_among(loaded, pods)
     instruction = f"Delete the {title}" + ("" if was_surplus else " after the change")
@@ -57,12 +57,12 @@ def surplus_remark(
         instruction,
         explicit_changes=tuple(Delete(Reference("Pod", pod.namespace, pod.name).path) for pod in pods),
         risk=Risk.SAFE,
-        consequence=f"The StatefulSet does not recreate {'them' if names[1:] else 'it'}.",
+        consequence=f"The StatefulSet does not recreate {'them' if len(names) > 1 else 'it'}.",
     )
     return Remark(
         "SurplusReplicas",
-        f"its {title} {'hold' if names[1:] else 'holds'} that quota, but the controller deletes surplus pods only "
-        "after it has created the missing ones",
+        f"its {title} {'hold' if len(names) > 1 else 'holds'} that quota, but the controller deletes surplus pods "
+        "only after it has created the missing ones",
         instruction,
         settings=tuple(
             Setting(object=NamedObject(kind="Pod", namespace=key.namespace, name=name), path="") for name in names

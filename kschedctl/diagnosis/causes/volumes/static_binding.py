@@ -74,7 +74,7 @@ def unbound_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
     )
     clause = f"PVC {claim.name} needs {_word_difference(closest, claim).claim_need}, but {main_clause}"
     volumes = static_volumes(class_name, objects)
-    if volumes[1:] and all(volume.status.phase == "Bound" for volume in volumes):
+    if len(volumes) > 1 and all(volume.status.phase == "Bound" for volume in volumes):
         clause = f"PVC {claim.name} needs a free PV {scope}, but all {len(volumes)} are bound"
         other_clauses.insert(0, main_clause)
     return Origin(

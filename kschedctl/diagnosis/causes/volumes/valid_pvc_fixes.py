@@ -78,7 +78,7 @@ def _delete_outdated_claims(context: FixContext, claim: PersistentVolumeClaim) -
     names = [each.name for each in outdated]
     yield CandidateStep(
         FixKind.CLAIM,
-        f"Delete the unbound {'PVCs' if names[1:] else 'PVC'} {format_names(names, 3)}",
+        f"Delete the unbound {'PVCs' if len(names) > 1 else 'PVC'} {format_names(names, 3)}",
         (ObjectReplacement(recreated), *provisioning_effects(recreated, storage_class)),
         explicit_changes=tuple(map(delete_claim, outdated)),
         consequence="An unbound PVC has no data, and the StatefulSet recreates it with StorageClass "

@@ -158,7 +158,7 @@ def _pods_of_stopped_workloads(settled: SettledCluster) -> dict[WorkloadKey, lis
     pods_by_workload = group_pairs((api_state.workload_of(pod), pod) for pod in filter(_is_replica, by_priority))
     lost_pods = {}
     for workload, pods in pods_by_workload.items():
-        replicas = api_state.loaded.descendant_pods(workload) if pods[1:] else ()
+        replicas = api_state.loaded.descendant_pods(workload) if len(pods) > 1 else ()
         if replicas and all(pod.full_name in failed_pods for pod in replicas if pod.spec.node_name and is_ready(pod)):
             lost_pods[workload] = pods
     return lost_pods

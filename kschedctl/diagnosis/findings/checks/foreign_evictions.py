@@ -187,10 +187,10 @@ def _budgets_on_only_node(rule: LiftedBudget, pdbs: Sequence[WorkloadKey], node:
 
 def _kept_budgets(api_state: ApiState, rule: LiftedBudget, pdbs: Sequence[WorkloadKey], node: str) -> Finding:
     """Return one finding for all the PDBs that an operator keeps on a node."""
-    budgets = f"{len(pdbs)} PDBs that allow" if pdbs[1:] else f"{_budget_names(pdbs)}, which allows"
+    budgets = f"{len(pdbs)} PDBs that allow" if len(pdbs) > 1 else f"{_budget_names(pdbs)}, which allows"
     message = f"{rule.operator} keeps {budgets} no eviction"
     evidence = [
-        f"They are {listed(pdb.full_name for pdb in pdbs)}." if pdbs[1:] else "",
+        f"They are {listed(pdb.full_name for pdb in pdbs)}." if len(pdbs) > 1 else "",
         f"{rule.operator} {rule.action} only if {rule.condition}." if rule.condition else "",
     ]
     if len(api_state.nodes) > 1:

@@ -75,7 +75,7 @@ _AWAITED_STATES: Final = {
 
 def assumed_finished(motions: Sequence[Motion], victims: Sequence[tuple[str, str]] = ()) -> Finding:
     """Return the note on what has finished in the cluster that a report is about, and on the earlier victims."""
-    verb = "have" if motions[1:] else "has"
+    verb = "have" if len(motions) > 1 else "has"
     operations = [as_sentence(f"{_operation(motion)} is under way") for motion in motions]
     names = format_names(["/".join(key) for key in victims])
     finding = ASSUMED_FINISHED.finding(
@@ -157,7 +157,7 @@ def _operation(motion: Motion) -> str:
 
 
 def _operations(motions: Sequence[Motion]) -> str:
-    others = f" and {plural(len(motions) - 1, 'other operation')}" if motions[1:] else ""
+    others = f" and {plural(len(motions) - 1, 'other operation')}" if len(motions) > 1 else ""
     return _operation(motions[0]) + others
 
 

@@ -95,7 +95,7 @@ def past_preemptions(single_pod: SinglePod) -> Iterator[Finding]:
         message += f" by {_with_priority(preemptor, priority)}"
     evidence = [
         f"That was at {latest.last_seen}." if latest.last_seen else "",
-        f"There were {len(events):,} preemptions in the last hour." if events[1:] else "",
+        f"There were {len(events):,} preemptions in the last hour." if len(events) > 1 else "",
     ]
     step = ""
     if priority is not None and decision.pod.priority < priority <= MAX_USER_PRIORITY:

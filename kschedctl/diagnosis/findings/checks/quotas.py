@@ -96,7 +96,7 @@ def _rejection(
         quota_shortage_text,
     )
 
-    others = f" and {len(charged_pods) - 1} more" if charged_pods[1:] else ""
+    others = f" and {len(charged_pods) - 1} more" if len(charged_pods) > 1 else ""
     rejection = f"The API server would reject {charged_pods[0].full_name}{others}."
     finding = QUOTA_EXCEEDED.finding(
         quota_shortage_text(f"ResourceQuota {quota.full_name}", shortfall, len(charged_pods)),

@@ -99,7 +99,7 @@ def recommendation_remarks(settled: SettledCluster) -> Iterator[Finding]:
     """Report the entries that were skipped, one finding for each reason, and those that are stale."""
     for right_sizing in settled.result.api_state.right_sizings:
         if stale := [remark for remark in right_sizing.remarks if remark.reason == "stale"]:
-            others = f"Also stale: {_titles(stale[1:])}." if stale[1:] else ""
+            others = f"Also stale: {_titles(stale[1:])}." if len(stale) > 1 else ""
             yield RIGHT_SIZE_STALE.finding(
                 f"the recommendation for {stale[0].title} is stale",
                 _workloads(stale),

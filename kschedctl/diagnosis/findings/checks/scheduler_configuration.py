@@ -80,7 +80,7 @@ def skipped_parts(cluster: ClusterInput) -> Iterator[Finding]:
         yield BIND_NOT_CALLED.finding(f"extender {bind_url} was not called to bind the pod; a real binding could fail")
     if extenders and not cluster.calls_extenders:
         urls = ", ".join(extender.url_prefix for extender in extenders)
-        subject = f"extenders {urls} are" if extenders[1:] else f"extender {urls} is"
+        subject = f"extenders {urls} are" if len(extenders) > 1 else f"extender {urls} is"
         yield EXTENDERS_NOT_CALLED.finding(
             f"{subject} configured but not called", evidence=["An extender can reject nodes."]
         )

@@ -100,7 +100,7 @@ def upgrade_assumptions(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     """Report what the simulation assumes, and the drains that may outlast the platform's timeout."""
     upgrade_simulation = upgraded_pools.result
     session = upgrade_simulation.session
-    has_order = bool(upgrade_simulation.steps[1:] and upgrade_simulation.waves)
+    has_order = bool(len(upgrade_simulation.steps) > 1 and upgrade_simulation.waves)
     if has_order and not can_repeat(session, session.scheduler.options, upgrade_simulation.spec):
         yield UPGRADE_ASSUMED.finding("pods move in several steps, and only one order of the nodes was simulated")
     else:
@@ -139,7 +139,7 @@ def zones_of_new_nodes(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
             continue
         peers = (node for node in store.nodes if node_pool(node) == pool.name)
         by_zone = group_pairs((node.metadata.first_label(ZONE_KEYS), node) for node in peers)
-        alone = {nodes[0].name: nodes[0] for zone, nodes in by_zone.items() if zone and not nodes[1:]}
+        alone = {nodes[0].name: nodes[0] for zone, nodes in by_zone.items() if zone and len(nodes) <= 1}
         workloads = {
             drained.workload
             for drained in (upgrade.pods if len(by_zone) > 1 else ())

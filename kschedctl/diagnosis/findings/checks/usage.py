@@ -75,7 +75,7 @@ def _overfull_finding(node: OverfullNode, other_names: Sequence[str]) -> Finding
     request = texts[0] if largest.request else "no memory"
     uses = texts[1] if texts[1] == texts[-1] else f"up to {texts[-1]}"
     name = largest.workload.full_name
-    subject = f"Each {name} pod there" if pods[1:] else f"A {name} pod there"
+    subject = f"Each {name} pod there" if len(pods) > 1 else f"A {name} pod there"
     subject = f"Pod {name}" if largest.workload.kind == "Pod" else subject
     return NODE_MEMORY_USAGE.finding(
         f"{node.name} may run out of memory",
@@ -180,11 +180,11 @@ def _exceeded_limits(
             change = f"A memory limit of {limit_text} is added to {owner}"
             step = f"Set the memory limit of {owner} well above {usage_text}"
         share = f"{len(above)} of {plural(len(pods), 'pod')}"
-        uses = f"{share} use more, up to {usage_text}" if above[1:] else f"{share} uses {usage_text}"
+        uses = f"{share} use more, up to {usage_text}" if len(above) > 1 else f"{share} uses {usage_text}"
         finding = LIMIT_BELOW_USAGE.finding(
             f"{workload.full_name} may be OOM-killed",
             [workload],
-            evidence=[f"{change}, but {uses if pods[1:] else f'it uses {usage_text}'} ({sampled_at(time)})."],
+            evidence=[f"{change}, but {uses if len(pods) > 1 else f'it uses {usage_text}'} ({sampled_at(time)})."],
             next_step=f"{step}, unless its heap or cache shrinks with the limit",
         )
         yield usage - limit, finding

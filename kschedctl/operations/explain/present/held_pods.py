@@ -20,7 +20,7 @@ def held_pods(cluster: Cluster, pods: Iterable[Pod]) -> Iterator[HeldPod]:
         if not (pdbs := budgets.refusing(pod)):
             continue
         names = [pdb.name for pdb in pdbs]
-        if pdbs[1:]:
+        if len(pdbs) > 1:
             reason = f"more than one PDB selects it ({format_names(names)})"
         else:
             reason = f"PDB {names[0]} allows no eviction, because {no_eviction_clause(pdbs[0])}"

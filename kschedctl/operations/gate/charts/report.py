@@ -50,7 +50,7 @@ def _restated(report: Gate, steps: Mapping[str, ChartSteps]) -> tuple[list[Scena
         else scenario
         for scenario in report.scenarios
     ]
-    if not report.scenarios[1:]:
+    if len(report.scenarios) <= 1:
         return scenarios, next(iter(steps.values())).for_question(report.fixes)
     fixes: list[FixReport] = []
     for fix in report.fixes:

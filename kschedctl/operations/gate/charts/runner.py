@@ -130,7 +130,7 @@ class ChartRunner:
             ask_briefly = partial(ask_variant, variant, cluster.without_fixes(), SILENT)
             return OtherHistory(Alternative.CHART_HISTORY, variant.fact.other, ask_briefly, variant.fact.finding)
 
-        expected_observer = VerdictFilter(observer) if plan.variants[1:] else observer
+        expected_observer = VerdictFilter(observer) if len(plan.variants) > 1 else observer
         try:
             expected = ask_variant(plan.variants[0], cluster, expected_observer)
         except KschedError as error:
@@ -166,6 +166,6 @@ def only_chart(manifests: Sequence[str]) -> str | None:
         UsageError: There are several.
     """
     charts = list(filter(is_chart, manifests))
-    if charts[1:]:
+    if len(charts) > 1:
         raise UsageError("a release has only one chart", hint="Check each chart separately.")
     return charts[0] if charts else None

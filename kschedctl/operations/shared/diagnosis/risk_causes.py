@@ -109,7 +109,7 @@ class Diagnoser:
         new_keys = [key for key in keys if signatures[key] not in self._entries]
         # These lead the report, so the many lone replicas of a lost zone must not use up their diagnoses.
         is_zone = self._diagnoses and disruption.kind is DisruptionKind.ZONE_LOSS
-        all_down = [key for key in new_keys if is_zone and pods.get(key, ())[1:] and _is_down(key, result)]
+        all_down = [key for key in new_keys if is_zone and len(pods.get(key, ())) > 1 and _is_down(key, result)]
         for batch in filter(None, (all_down, [key for key in new_keys if key not in all_down])):
             self.inspect(result, [pods[key][0] for key in batch if key in pods], is_urgent=batch is all_down)
             unevaluated = self._unevaluated(result)
@@ -229,7 +229,7 @@ def lost_together(key: WorkloadKey, pods: Sequence[Pod]) -> BlockedWorkload:
         cause = cause_of_reason(
             BlockReason(Stage.CREATE, BlockCode.NO_CONTROLLER, None, "no controller replaces it"), key
         )
-    elif not pods[1:]:
+    elif len(pods) <= 1:
         cause = cause_of_reason(BlockReason(Stage.CREATE, "single-replica", None, "it has a single replica"), key)
     else:
         is_one_node = len({pod.spec.node_name for pod in pods}) == 1
@@ -269,19 +269,19 @@ def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store:
     ):
         return True
     if impact.obstacle is None:
-        return not pods[1:] or pods[0].spec.restart_policy in ("Never", "OnFailure")
+        return len(pods) <= 1 or pods[0].spec.restart_policy in ("Never", "OnFailure")
     if impact.obstacle.cause.code == JOB_FAILS.id:  # its owner chose not to have it retried
         return True
     kind = impact.disruption.kind
     confined_by = confining_code(impact.obstacle)
     if not confined_by or kind not in (DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN, DisruptionKind.ZONE_LOSS):
         return False
-    if sample and not pods[1:] and _is_meant_for_only_control_plane_node(sample, store):
+    if sample and len(pods) <= 1 and _is_meant_for_only_control_plane_node(sample, store):
         return True
     if kind is DisruptionKind.ZONE_LOSS:
         # Its other pods run in the remaining zones, so a cordon or taint there came later.
         is_kept_out = confined_by in (CauseCode.CORDONED, CauseCode.UNTOLERATED_TAINT)
-        return (impact.effect is RiskEffect.DEGRADED and not is_kept_out) or not pods[1:]
+        return (impact.effect is RiskEffect.DEGRADED and not is_kept_out) or len(pods) <= 1
     own_pods = [pod for pod in pods if pod.spec.node_name == impact.disruption.target]
     is_one_per_node = confined_by in _ONE_PER_DOMAIN or any(_has_local_volume(pod, store) for pod in own_pods)
     return bool(impact.running) and is_one_per_node

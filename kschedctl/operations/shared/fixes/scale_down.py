@@ -164,7 +164,7 @@ def _add_pdbs(blocker: ScaleDownReason, _: ScaleDownReport, api_state: ApiState)
             "spec": {"maxUnavailable": 1, "selector": to_document(workload.spec.selector)},
         }
         additions.append(AddObject(pdb))
-    owners = f"{'each of ' if keys[1:] else ''}{format_names([key.full_name for key in keys])}"
+    owners = f"{'each of ' if len(keys) > 1 else ''}{format_names([key.full_name for key in keys])}"
     yield ChangeStep(FixKind.PDB, f"Add a PDB with maxUnavailable: 1 for {owners}", changes=tuple(additions))
 
 

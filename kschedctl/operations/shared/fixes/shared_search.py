@@ -89,7 +89,7 @@ def _search(requests: Sequence[PodEvaluationRequest], explain: Explain) -> Itera
 
 def _with_placement(fix: Fix, request: PodEvaluationRequest, fixed: Explanation) -> Fix:
     """Add where the pod goes, which `suggestions` needs. That key lists only the fixes of one step."""
-    if fix.steps[1:]:
+    if len(fix.steps) > 1:
         return fix
     ownership = request.cluster.session.cluster.objects.ownership
     target = candidates_for(request).target([as_unbound_pod(request.pod)], ownership)

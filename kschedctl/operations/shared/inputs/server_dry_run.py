@@ -268,4 +268,4 @@ def _provided_names(manifest: Document) -> Iterator[ObjectName]:
 
 
 def _with_value(document: Mapping[str, Any], path: Sequence[str], value: object) -> dict[str, Any]:
-    return {**document, path[0]: _with_value(document[path[0]], path[1:], value) if path[1:] else value}
+    return {**document, path[0]: _with_value(document[path[0]], path[1:], value) if len(path) > 1 else value}

@@ -97,7 +97,7 @@ def _culprits_text(sets: Sequence[Sequence[StateDifference]], source: str, workl
         return f"undoing one change since {source} unblocks {workloads}"
     if count == len(sets):
         return f"{count} changes since {source} block {workloads} only together; undoing one of them is enough"
-    which = "all" if len(sets) == 1 else f"the first {len(sets[0])}" if sets[0][1:] else "the first"
+    which = "all" if len(sets) == 1 else f"the first {len(sets[0])}" if len(sets[0]) > 1 else "the first"
     return f"{count} changes since {source} block {workloads}; undoing {which} of them ends that"
 
 

@@ -101,7 +101,7 @@ class ScaleDownRules:
             if result.autoscaler == rules.name and not (result.blockers or NOT_SIMULATED in result.assumptions)
             if (node := self._api_state.find(Node, result.node))
         ]
-        reasons = rules.needed_after_others(nodes) if nodes[1:] else {}
+        reasons = rules.needed_after_others(nodes) if len(nodes) > 1 else {}
         return [replace(result, needed_after_others=reasons.get(result.node, "")) for result in results]
 
     def _unmanaged(self, node: Node) -> NodeScaleDown | None:

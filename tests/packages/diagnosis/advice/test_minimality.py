@@ -207,7 +207,7 @@ def _label_changes(prover: FixVerifier):
     for at, expression in enumerate(expressions):
         kind = "selector-drop"
         patch = PodPatch(
-            (remove_op(*where, at),) if expressions[1:] else (remove_op("spec", "affinity", "nodeAffinity"),)
+            (remove_op(*where, at),) if len(expressions) > 1 else (remove_op("spec", "affinity", "nodeAffinity"),)
         )
         yield CandidateStep(kind, expression["key"], (patch,))
         if expression["operator"] == "In":

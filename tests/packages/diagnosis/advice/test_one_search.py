@@ -195,7 +195,7 @@ def test_first_fix_needs_each_of_its_steps(name, as_check, monkeypatch):
             optional = [step for step in fix.steps if step.kind not in (FixKind.EDIT, *MISTAKE_KINDS)]
             # The fix of a single group is only verified again. It has had to remove risks that do not fail `check`.
             is_searched = len(judge_by_fix[id(fix.steps)]._question.parts) != 1
-            for step in optional if fix.proof == "passes" and fix.steps[1:] and is_searched else ():
+            for step in optional if fix.proof == "passes" and len(fix.steps) > 1 and is_searched else ():
                 fewer = tuple(other for other in fix.steps if other is not step)
                 needless.append(judge_by_fix[id(fix.steps)].outcome(fewer).passes)
         return fixes

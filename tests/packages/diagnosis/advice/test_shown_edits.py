@@ -74,7 +74,7 @@ def test_printed_edit_has_the_effect_of_the_patch(syntax, patch):
 def test_no_edit_shows_a_secret(syntax):
     for patch in [*PATCHES.values(), [add_op("new", "spec", "containers", 1, "env", 0, "value")]]:
         lines = shown(WRITERS[syntax](POD), *patch)
-        assert lines[1:]
+        assert len(lines) > 1
         assert SECRET not in "".join(lines)
 
 

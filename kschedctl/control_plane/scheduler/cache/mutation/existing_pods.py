@@ -103,7 +103,7 @@ def root_owner(pod: AdmittedPod | Pod, store: ObjectStore) -> WorkloadKey:
     stub = Pod(metadata=pod.metadata)
     chain = owner_chain(stub, store)
     # Only an operator's workload is worth an index of all workloads.
-    return chain[-1] if not chain[1:] or chain[-1].kind in _WORKLOAD_TYPES else store.ownership.root_owner(stub)
+    return chain[-1] if len(chain) <= 1 or chain[-1].kind in _WORKLOAD_TYPES else store.ownership.root_owner(stub)
 
 
 def find_workload(key: WorkloadKey, store: ObjectStore) -> Workload | None:
