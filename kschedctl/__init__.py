@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from kschedctl.operations.scheduler import scheduler_of
     from kschedctl.operations.simulate.api import SimulationQuestion, simulate
     from kschedctl.operations.sweep.api import SweepQuestion, clusters_at, sweep
-    from kschedctl.operations.transaction import Transaction, pods_in
+    from kschedctl.operations.transaction import pods_in
     from kschedctl.operations.translate_config import translation_of
     from kschedctl.parallel import Workers
     from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
@@ -66,6 +66,7 @@ if TYPE_CHECKING:
     from kschedctl.whatif.changes.replace_pool import ReplacePool
     from kschedctl.whatif.changes.right_size import RightSize
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
+    from kschedctl.whatif.transaction.transaction import Transaction
     from kschedctl.writers.default_view import summarize
 
 __all__ = [
@@ -166,7 +167,8 @@ _EXPORTS: Final = {
     "operations.scheduler": ("scheduler_of",),
     "operations.simulate.api": ("SimulationQuestion", "simulate"),
     "operations.sweep.api": ("SweepQuestion", "clusters_at", "sweep"),
-    "operations.transaction": ("Transaction", "pods_in"),
+    "operations.transaction": ("pods_in",),
+    "whatif.transaction.transaction": ("Transaction",),
     "writers.default_view": ("summarize",),
     "operations.translate_config": ("translation_of",),
     "gitops.charts.options": ("HelmOptions",),

@@ -69,21 +69,6 @@ from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.whatif.evaluation.candidates import candidates_from_manifests
 from kschedctl.whatif.manifests import load_manifests, with_referenced_templates
-from kschedctl.whatif.transaction.diagnosis import Diagnosis, NodesAlike
-from kschedctl.whatif.transaction.results import Filled, Objection, PlacementAnswer, Removed
-from kschedctl.whatif.transaction.transaction import PodLike, Transaction
-
-__all__ = [
-    "Diagnosis",
-    "Filled",
-    "NodesAlike",
-    "Objection",
-    "PlacementAnswer",
-    "PodLike",
-    "Removed",
-    "Transaction",
-    "pods_in",
-]
 
 
 def pods_in(cluster: Cluster, *paths: str, namespace: str | None = None) -> list[Pod]:

@@ -16,7 +16,6 @@ from msgspec import Struct
 from kschedctl.errors import UsageError
 from kschedctl.parallel.forks import forked_map, usable_cpus
 from kschedctl.parallel.job import PickledJob
-from kschedctl.parallel.job import WorkerError as WorkerError
 from kschedctl.parallel.meter import is_metered
 from kschedctl.parallel.side_results import is_collecting, received, with_side_results
 

@@ -21,6 +21,7 @@ from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
 from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.control_plane.scheduler.volumes.claims import claim_class_name
 from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.control_plane.workloads import Workload, WorkloadKey
 from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.control_plane.workloads.workload import key_of, pod_template
@@ -42,14 +43,14 @@ from kschedctl.simulation.recorded.records import (
     Records,
     created_after,
     is_from_scheduler,
-    pvc_names,
 )
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.simulation.volumes.provisioner_refusals import refused_claim_field, simulated_volume_name
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.missing_pods import missing_count
 from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
-from kschedctl.whatif.shortfalls import highest_owners, missing_count, model_refusal
+from kschedctl.whatif.shortfalls import highest_owners, model_refusal
 
 Scope = WorkloadKey
 """An object, or the pseudo-kind `Image`, `Pool`, `Binding` or `Webhook`. A class with a namespace covers only that."""

@@ -51,10 +51,7 @@ from kschedctl.simulation.recorded.records import (
 )
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
-from kschedctl.whatif.missing_pods import Shortfall as Shortfall
-from kschedctl.whatif.missing_pods import desired_count as desired_count
-from kschedctl.whatif.missing_pods import missing_count as missing_count
-from kschedctl.whatif.missing_pods import unready_among
+from kschedctl.whatif.missing_pods import Shortfall, desired_count, missing_count, unready_among
 from kschedctl.whatif.shortfall_wording import (
     failed_job_wording,
     stalled_wording,

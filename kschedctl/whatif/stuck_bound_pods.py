@@ -13,15 +13,12 @@ from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, pod
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.node import Node, is_unreachable
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import STARTING_REASONS, Pod
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.simulation.nodes.lifecycle import tolerates_forever
 from kschedctl.simulation.pods.pod_start import StartRule
-from kschedctl.simulation.recorded.records import (
-    STARTING_REASONS,
-    Records,
-)
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.simulation.recorded.young_symptoms import young_symptom
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage

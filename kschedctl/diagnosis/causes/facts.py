@@ -33,8 +33,7 @@ from kschedctl.diagnosis.causes.bystanders import Bystanders
 from kschedctl.diagnosis.causes.hint_parts import HintPart
 from kschedctl.diagnosis.causes.inherited import written_spec
 from kschedctl.diagnosis.causes.naming import USABLE, NamedNodes
-from kschedctl.diagnosis.causes.reasons import Narrowing, narrow, narrow_to_pinned_nodes, rejected_nodes
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import Narrowing, ReasonGroup, narrow, narrow_to_pinned_nodes, rejected_nodes
 from kschedctl.diagnosis.causes.steps.candidate import LastResort
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.diagnosis.causes.hint_parts import HintAction, HintPart
 from kschedctl.diagnosis.causes.naming import NamedNodes, domain_noun, title
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.objects.nodes.taint_roles import is_status_taint
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.text.phrases import format_names

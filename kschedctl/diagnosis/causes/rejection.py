@@ -37,8 +37,7 @@ from kschedctl.diagnosis.causes.headline import choose_headline
 from kschedctl.diagnosis.causes.hint_parts import HintAction, HintPart
 from kschedctl.diagnosis.causes.last_resorts import LARGER_NODES, OTHER_ZONE, WITHOUT_HOST_PORT, for_oversized_request
 from kschedctl.diagnosis.causes.naming import NamedNodes, alternatives, kubectl_command
-from kschedctl.diagnosis.causes.reasons import Narrowing, rejected_nodes
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import Narrowing, ReasonGroup, rejected_nodes
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.nodes.taint_roles import is_status_taint

@@ -43,13 +43,13 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
+from kschedctl.whatif.missing_pods import desired_count
 from kschedctl.whatif.risks.contest import SharedShortage
 from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.likelihood import RiskImpact
 from kschedctl.whatif.risks.search import RiskSearch, pods_by_workload
 from kschedctl.whatif.scenarios.values import DrainableExpectation
-from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
 
 _MIN_PODS_FOR_SKIPPING: Final = 500

@@ -46,8 +46,8 @@ from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.whatif.aborted_rollouts import ROLLOUT_ABORTED, AbortedRollout, aborted_rollouts
-from kschedctl.whatif.missing_pods import lacks_ready_pods, ready_and_desired, unready_among
-from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
+from kschedctl.whatif.missing_pods import Shortfall, lacks_ready_pods, ready_and_desired, unready_among
+from kschedctl.whatif.shortfalls import find_shortfalls, next_pod
 from kschedctl.whatif.unexplained_waits import unexplained_waits
 
 if TYPE_CHECKING:

@@ -11,8 +11,7 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGE
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.base import BlockCause, BlockedWorkload, FixOrder, WaitChain, named
 from kschedctl.diagnosis.causes.naming import title
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.diagnosis.causes.reasons import main_reason
+from kschedctl.diagnosis.causes.reasons import ReasonGroup, main_reason
 from kschedctl.objects.selectors import companion_selectors
 from kschedctl.objects.text.phrases import as_clause
 from kschedctl.reports.cause.model import CauseFact, RootCause

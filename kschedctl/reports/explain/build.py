@@ -11,7 +11,7 @@ from kschedctl.control_plane.admission.rejection import AdmissionRejection
 from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.control_plane.scheduler.cycle.options import TieBreak
 from kschedctl.diagnosis.causes.base import BlockCause
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.objects.reporting.upstream_bug import UpstreamBug
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.cause.build import cause_report

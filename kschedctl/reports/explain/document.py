@@ -15,13 +15,14 @@ from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.text.units import format_distinct_amounts, format_resource_amount
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.explain.model import Explanation, Holder, PreemptionCandidate
+from kschedctl.reports.explain.model import Explanation, Holder
 from kschedctl.reports.explain.node_details import node_detail_blocks
 from kschedctl.reports.explain.not_started import not_started_rows
 from kschedctl.reports.explain.notes import event_notes, notes
 from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.pod_states import pod_label
+from kschedctl.reports.explain.preemption_model import PreemptionCandidate
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
 from kschedctl.reports.explain.screen_tables import eviction_tables, nodes_table, scores_table, screen_blocks
 from kschedctl.reports.explain.shortfalls import shortfall_rows

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.causes.base import key_of_named
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.answer_summary import AnswerSummary
@@ -22,11 +22,9 @@ from kschedctl.reports.explain.figures import pod_figures
 from kschedctl.reports.explain.node_details import NodeStory
 from kschedctl.reports.explain.plugin_context import BackgroundReport
 from kschedctl.reports.explain.pod_group_report import GroupReport
-from kschedctl.reports.explain.preemption_model import PreemptionCandidate as PreemptionCandidate
-from kschedctl.reports.explain.preemption_model import PreemptionFailure as PreemptionFailure
-from kschedctl.reports.explain.preemption_model import PreemptionReport as PreemptionReport
-from kschedctl.reports.explain.preemption_model import SparedPod as SparedPod
-from kschedctl.reports.explain.preemption_model import Victim as Victim
+from kschedctl.reports.explain.preemption_model import (
+    PreemptionReport,
+)
 from kschedctl.reports.explain.present_model import TOGETHER_DOC, OwnState, PastEvictionReport, ReplicaFit, RunningPods
 from kschedctl.reports.explain.queue_state import QueueState
 from kschedctl.reports.fixes import FIXES_DOC, FixReport

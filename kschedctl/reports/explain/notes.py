@@ -7,7 +7,8 @@ from typing import Final
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.reports.explain import sentences
-from kschedctl.reports.explain.model import Explanation, PreemptionReport
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.preemption_model import PreemptionReport
 from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device_consumer_rows
 from kschedctl.reports.explain.resource_shortage import shortage_texts
 from kschedctl.reports.explain.shortfalls import record_rows

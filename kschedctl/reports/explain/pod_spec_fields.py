@@ -15,7 +15,7 @@ from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.diagnosis.causes.steps.suspect import REQUIRED
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pods.pod_requests import parse_quantities

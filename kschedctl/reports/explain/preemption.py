@@ -7,7 +7,13 @@ from itertools import islice
 
 from kschedctl.control_plane.scheduler.cycle.decision import Decision
 from kschedctl.control_plane.scheduler.preemption.result import Candidate, PreemptionResult
-from kschedctl.reports.explain.model import PreemptionCandidate, PreemptionFailure, PreemptionReport, SparedPod, Victim
+from kschedctl.reports.explain.preemption_model import (
+    PreemptionCandidate,
+    PreemptionFailure,
+    PreemptionReport,
+    SparedPod,
+    Victim,
+)
 from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import rejection_code
 

@@ -11,7 +11,7 @@ from msgspec import Struct, field
 
 from kschedctl.control_plane.scheduler.cache.arrays import Column, Ints
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode, is_redundant_cordon_taint
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.objects.text.phrases import format_names, same_domain_phrase
 from kschedctl.objects.text.units import format_in_one_unit, format_resource_amount
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport

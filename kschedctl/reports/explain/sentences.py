@@ -10,9 +10,10 @@ from kschedctl.control_plane.scheduler.preemption.evaluator import REASON_POLICY
 from kschedctl.diagnosis.findings.subjects import NO_NODES
 from kschedctl.objects.text.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport, PreemptionReport, Victim
+from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport
 from kschedctl.reports.explain.pod_group_sentences import member_verdict
 from kschedctl.reports.explain.pod_states import pod_title
+from kschedctl.reports.explain.preemption_model import PreemptionReport, Victim
 from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures
 from kschedctl.reports.explain.single_pod import UNEVALUATED_VERDICTS
 from kschedctl.reports.layout.document import TextLines

@@ -21,7 +21,7 @@ from kschedctl.reports.model import Blocked, WorkloadProgress
 
 if TYPE_CHECKING:
     from kschedctl.simulation.recorded.records import Record
-    from kschedctl.whatif.shortfalls import Shortfall
+    from kschedctl.whatif.missing_pods import Shortfall
 
 CONSEQUENCES: Final = ("earlier-replica", "rollout-stuck")
 """The codes of shortfalls that follow from another pod's."""

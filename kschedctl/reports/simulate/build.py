@@ -19,7 +19,7 @@ from kschedctl.control_plane.workloads.release import is_hook
 from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.diagnosis.causes.base import BlockCause, named
 from kschedctl.diagnosis.causes.pods.daemon_sets import DaemonSetRejection
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection
 from kschedctl.errors import Place

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.reports.facts.nodes import rejecting_nodes, worded_rows
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
 from kschedctl.reports.layout.document import (

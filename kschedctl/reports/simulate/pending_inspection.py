@@ -17,7 +17,7 @@ from kschedctl.diagnosis.causes.base import BlockCause
 from kschedctl.diagnosis.causes.diagnosis.diagnose import find_symptom, trace_origins
 from kschedctl.diagnosis.causes.facts import Origins
 from kschedctl.diagnosis.causes.pools.scale_up import with_pool_reasons
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.node_rejections import summarize_node_rejections

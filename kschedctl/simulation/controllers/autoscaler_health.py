@@ -11,6 +11,7 @@ from kschedctl.control_plane.admission.defaults import default_node
 from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import autoscaler_objects
 from kschedctl.control_plane.autoscaling.results import AutoscalerName, AutoscalerOutage
 from kschedctl.control_plane.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.control_plane.workloads import workload_key
 from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.control_plane.workloads.replica_sets import is_same_template
@@ -30,7 +31,7 @@ from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.text.phrases import duration_phrase
 from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
-from kschedctl.simulation.recorded.records import Record, Records, loaded_records, pvc_names
+from kschedctl.simulation.recorded.records import Record, Records, loaded_records
 from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
 

@@ -19,18 +19,11 @@ from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import claim_a
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.readiness import is_ready, revision_of
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import STARTING_REASONS, Pod
 from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.start_failures import is_attached_elsewhere, named_volume_users
-from kschedctl.simulation.recorded.records import (
-    SILENT_GRACE,
-    STARTING_REASONS,
-    Record,
-    Records,
-    is_supplied,
-    loaded_records,
-)
+from kschedctl.simulation.recorded.records import SILENT_GRACE, Record, Records, is_supplied, loaded_records
 from kschedctl.simulation.recorded.slow_starts import unstarted_wording
 from kschedctl.simulation.recorded.start_wording import (
     attached_elsewhere_wording,

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.quota import recorded_shortages
 from kschedctl.control_plane.autoscaling.settings import LoadedCluster
-from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names as pvc_names
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count
 from kschedctl.control_plane.workloads.readiness import Revision, is_ready, revision_of
 from kschedctl.control_plane.workloads.replica_sets import replica_set_error
@@ -25,7 +25,6 @@ from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.events import CHANGING_OWNERSHIP, PULLING, CoreEvent, is_vague
 from kschedctl.objects.meta import TimedCondition, TopLevel
-from kschedctl.objects.pod import STARTING_REASONS as STARTING_REASONS
 from kschedctl.objects.pod import ContainerStatus, Pod
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaim

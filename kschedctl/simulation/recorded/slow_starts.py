@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.control_plane.workloads import replica_count
 from kschedctl.control_plane.workloads.readiness import is_ready, revision_of, unready_since
 from kschedctl.control_plane.workloads.stateful_set import creates_in_order
@@ -18,7 +19,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.reporting.wording import Wording, describe_command, quotation
 from kschedctl.objects.text.phrases import duration_phrase
-from kschedctl.simulation.recorded.records import SLOW_GRACE, Record, Records, pvc_names
+from kschedctl.simulation.recorded.records import SLOW_GRACE, Record, Records
 from kschedctl.simulation.recorded.start_wording import start_wording
 from kschedctl.simulation.recorded.young_symptoms import young_symptom
 

@@ -6,6 +6,6 @@ stay derived. Zones, images and volume handles are replaced part by part to pres
 `field_policy.KEPT` lists the fields that are kept. Every string in a field that no table lists is replaced.
 """
 
-from kschedctl.sources.redaction.redact import Redacted, redact_names
+from kschedctl.sources.redaction.redact import redact_names
 
-__all__ = ["Redacted", "redact_names"]
+__all__ = ["redact_names"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.control_plane.workloads import Workload
 from kschedctl.control_plane.workloads.references import ResolvedReference
 from kschedctl.control_plane.workloads.workload import key_of, pod_template
@@ -13,7 +14,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.reporting.wording import describe_command
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.simulation.recorded.records import Records, pvc_names
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.whatif.evaluation.references import named_object
 
 _Subject = PersistentVolumeClaim | PodDisruptionBudget

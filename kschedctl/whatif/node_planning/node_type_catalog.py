@@ -8,7 +8,6 @@ from typing import BinaryIO
 
 from msgspec import Struct
 
-from kschedctl.control_plane.autoscaling.instance_types.catalogue import catalogue_schema
 from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import InstanceTypeFile, load_instance_types
 from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.control_plane.autoscaling.instance_types.model import Offering
@@ -18,7 +17,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.well_known import ZONE
 from kschedctl.whatif.changes.changes import AddNode
 
-__all__ = ["NodeType", "NodeTypeCatalog", "catalog_for_cluster", "catalogue_schema", "load_catalog"]
+__all__ = ["NodeType", "NodeTypeCatalog", "catalog_for_cluster", "load_catalog"]
 
 
 class NodeType(Struct, frozen=True):

@@ -24,28 +24,17 @@ from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import (
     ALL,
     MANIFEST_PODS,
-    CostExpectation,
     DrainableExpectation,
     Expectations,
-    NodesNeededExpectation,
-    OnNodesExpectation,
-    PoolHeadroom,
-    SpreadExpectation,
     UpgradableExpectation,
 )
 
 __all__ = [
     "ALL",
-    "MANIFEST_PODS",
-    "CostExpectation",
     "DrainableExpectation",
     "Expectations",
-    "NodesNeededExpectation",
-    "OnNodesExpectation",
-    "PoolHeadroom",
     "Scenario",
     "ScenarioAutoscaling",
-    "SpreadExpectation",
     "UpgradableExpectation",
     "cluster_scenario",
     "default_scenario",

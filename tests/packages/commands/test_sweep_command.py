@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from kschedctl.operations.sweep import api as asking
-from kschedctl.parallel import WorkerError
+from kschedctl.parallel.job import WorkerError
 from kschedctl.reports.schema import shipped_schema
 from kschedctl.reports.sweep.model import SweepReport
 from tests.support.builders import node, pod

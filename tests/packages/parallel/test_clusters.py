@@ -13,7 +13,8 @@ import psutil
 import pytest
 
 from kschedctl import SweepQuestion, clusters_at, sweep
-from kschedctl.parallel import Backend, WorkerError, Workers, job, parallel_map
+from kschedctl.parallel import Backend, Workers, job, parallel_map
+from kschedctl.parallel.job import WorkerError
 from tests.support.own_formats import VERSION, catalogue
 from tests.support.whatif import node, replica
 

@@ -7,7 +7,8 @@ import pytest
 
 from kschedctl import parallel
 from kschedctl.errors import UsageError
-from kschedctl.parallel import Backend, WorkerError, Workers, parallel_map
+from kschedctl.parallel import Backend, Workers, parallel_map
+from kschedctl.parallel.job import WorkerError
 
 
 def total(shared, item):

@@ -3,12 +3,7 @@
 import pytest
 
 from kschedctl.objects.text.phrases import plural
-from kschedctl.reports.explain.model import (
-    PreemptionCandidate,
-    PreemptionFailure,
-    PreemptionReport,
-    Victim,
-)
+from kschedctl.reports.explain.preemption_model import PreemptionCandidate, PreemptionFailure, PreemptionReport, Victim
 from kschedctl.reports.explain.sentences import preemption_text
 from kschedctl.reports.wording.sentences import join_names
 

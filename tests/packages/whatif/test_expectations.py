@@ -3,7 +3,8 @@
 import pytest
 
 from kschedctl.whatif.scenarios.expectations import check_expectations
-from kschedctl.whatif.scenarios.scenario import ALL, Expectations, OnNodesExpectation, SpreadExpectation
+from kschedctl.whatif.scenarios.scenario import ALL, Expectations
+from kschedctl.whatif.scenarios.values import OnNodesExpectation, SpreadExpectation
 from tests.support.whatif import Data, controlled, node, pod, run, workload
 
 HOST = "kubernetes.io/hostname"

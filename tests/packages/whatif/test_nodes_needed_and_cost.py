@@ -10,7 +10,7 @@ from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.nodes_needed_and_cost import check_cost, check_nodes_needed
-from kschedctl.whatif.scenarios.scenario import CostExpectation, NodesNeededExpectation
+from kschedctl.whatif.scenarios.values import CostExpectation, NodesNeededExpectation
 from kschedctl.whatif.simulate import SimulationSpec
 from tests.support.whatif import CONFIGURATION, Data, node, objects, workload
 

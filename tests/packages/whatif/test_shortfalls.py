@@ -4,7 +4,8 @@ import pytest
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.recorded.records import Records
-from kschedctl.whatif.shortfalls import find_shortfalls, missing_count, refused_workloads
+from kschedctl.whatif.missing_pods import missing_count
+from kschedctl.whatif.shortfalls import find_shortfalls, refused_workloads
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.builders import session

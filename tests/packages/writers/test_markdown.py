@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.reports.layout.document import (
     Fact,
     FactList,

@@ -22,6 +22,7 @@ from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.control_plane.scheduler.volumes.claims import claim_class_name
 from kschedctl.control_plane.scheduler.volumes.multi_attach import attach_conflicts
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.control_plane.workloads import WorkloadKey, replica_count
 from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.control_plane.workloads.release import is_hook
@@ -41,7 +42,7 @@ from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Service
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import StorageClass
-from kschedctl.simulation.recorded.records import Records, pvc_names
+from kschedctl.simulation.recorded.records import Records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store, pod_key

@@ -34,8 +34,9 @@ from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.state.api_state import TERMINATION_GRACE
 from kschedctl.simulation.store import Store, pod_key
+from kschedctl.whatif.missing_pods import Shortfall
 from kschedctl.whatif.shortfall_wording import terminating_wording
-from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
+from kschedctl.whatif.shortfalls import find_shortfalls, next_pod
 
 
 class ScaledToZero(BlockCause, frozen=True, kw_only=True):

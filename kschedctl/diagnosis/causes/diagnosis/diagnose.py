@@ -33,7 +33,7 @@ from kschedctl.diagnosis.causes.facts import FailedAttempt, Origins, PodFacts
 from kschedctl.diagnosis.causes.headline import Offer, cause_from_offers
 from kschedctl.diagnosis.causes.nodes.node_selection import with_mislabeled_nodes
 from kschedctl.diagnosis.causes.pods.daemon_sets import shortage_on_all_nodes
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.diagnosis.causes.symptoms.observations import observed_clause, with_node_scope
 from kschedctl.diagnosis.causes.symptoms.omissions import InputOmission, input_omission
 from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection, rejection_on_closest_node

@@ -14,6 +14,7 @@ from kschedctl.control_plane.scheduler.cache.affinity_terms import AffinityTerm,
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.control_plane.scheduler.plugins.explanations.formatting import selector_text
 from kschedctl.control_plane.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.control_plane.workloads.revisions import outdated_pods
 from kschedctl.control_plane.workloads.workload import pod_template
@@ -27,7 +28,6 @@ from kschedctl.objects.pods.pod_requests import host_ports
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.text.phrases import format_names, join_with_or
-from kschedctl.simulation.recorded.records import pvc_names
 from kschedctl.simulation.store import Store
 
 _ALL_ADDRESSES: Final = "0.0.0.0"

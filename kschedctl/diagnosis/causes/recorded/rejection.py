@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.framework.fit_error import without_post_filter
 from kschedctl.control_plane.scheduler.framework.recorded_message import parse_message
 from kschedctl.control_plane.scheduler.framework.rejection_cause import POD_CONFLICTS, SHORTAGES, CauseCode
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.control_plane.workloads.daemon_set import pinned_node
 from kschedctl.diagnosis.causes.base import BlockCause, Remark, named
@@ -40,7 +41,7 @@ from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.objects.text.units import format_quantity
-from kschedctl.simulation.recorded.records import SCALE_UP_REASONS, SILENT_GRACE, Records, pvc_names
+from kschedctl.simulation.recorded.records import SCALE_UP_REASONS, SILENT_GRACE, Records
 from kschedctl.sources.recorded.evidence import bounded
 from kschedctl.whatif.changes.losses import with_price_of_restart
 from kschedctl.whatif.changes.object_changes import StrategicPatch

@@ -96,7 +96,7 @@ def _is_security_level_lowered(message: str, name: str, session: Session) -> boo
 
 def _is_quota_raised(record: Record, records: Records, session: Session) -> bool:
     """Return whether a quota now fits all missing pods at their recorded size, which includes injected containers."""
-    from kschedctl.whatif.shortfalls import missing_count
+    from kschedctl.whatif.missing_pods import missing_count
 
     match = re.search(r"exceeded quota: ([^\s,]+), requested: (\S+), used: (\S+), limited: ", record.message)
     if match is None or (controller := records.store.ownership.workload(record.subject)) is None:

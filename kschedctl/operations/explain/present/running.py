@@ -35,9 +35,8 @@ from kschedctl.simulation.pods.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.whatif.missing_pods import unready_among
+from kschedctl.whatif.missing_pods import desired_count, unready_among
 from kschedctl.whatif.pod_distribution import bound_pods, uneven_distribution
-from kschedctl.whatif.shortfalls import desired_count
 
 _HEADROOM_BLOCKERS: Final = {BlockCode.UNSCHEDULABLE, BlockCode.QUOTA, MULTI_ATTACH_RULE}
 """What can stop a pod merely because it is one too many."""

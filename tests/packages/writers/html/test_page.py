@@ -7,7 +7,7 @@ from html.parser import HTMLParser
 
 import pytest
 
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.reports.layout.charts import (
     Bar,
     BarChart,

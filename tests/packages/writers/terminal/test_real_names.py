@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.reports.layout.document import Headline, ReasonsForPods, ReasonsTable, ReportDocument
 from kschedctl.reports.layout.table import CellKind, Column, NodeNames, Row, Table
 from kschedctl.reports.layout.tone import Tone

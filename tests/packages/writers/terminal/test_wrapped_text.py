@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 from kschedctl.reports.layout.document import FactList, Headline, ReasonsTable, ReportDocument, Section, TextLines
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.formats import DisplayOptions

@@ -6,38 +6,19 @@ from kschedctl.control_plane.scheduler.framework.configuration.inconsistencies i
 from kschedctl.control_plane.scheduler.framework.configuration.load import load_configuration
 from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import (
     DefaultPreemptionArgs,
-    DynamicResourcesArgs,
-    InterPodAffinityArgs,
     NodeAffinityArgs,
-    NodeResourcesBalancedAllocationArgs,
-    NodeResourcesFitArgs,
-    PluginArgs,
     PodTopologySpreadArgs,
-    ResourceSpec,
-    ScoringStrategy,
-    UtilizationShapePoint,
-    VolumeBindingArgs,
 )
 from kschedctl.control_plane.scheduler.framework.configuration.profile import Profile, SchedulerConfiguration
-from kschedctl.control_plane.scheduler.framework.configuration.types import Extender, ManagedResource
+from kschedctl.control_plane.scheduler.framework.configuration.types import Extender
 
 __all__ = [
     "DefaultPreemptionArgs",
-    "DynamicResourcesArgs",
     "Extender",
-    "InterPodAffinityArgs",
-    "ManagedResource",
     "NodeAffinityArgs",
-    "NodeResourcesBalancedAllocationArgs",
-    "NodeResourcesFitArgs",
-    "PluginArgs",
     "PodTopologySpreadArgs",
     "Profile",
-    "ResourceSpec",
     "SchedulerConfiguration",
-    "ScoringStrategy",
-    "UtilizationShapePoint",
-    "VolumeBindingArgs",
     "effective_configuration",
     "field_path_from_error",
     "inconsistencies",

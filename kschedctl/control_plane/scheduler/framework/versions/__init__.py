@@ -11,7 +11,6 @@ from kschedctl.control_plane.scheduler.framework.versions.feature_gates import (
     feature_gates,
     parse_feature_gates,
 )
-from kschedctl.control_plane.scheduler.framework.versions.gate_spec import FeatureGate, PreRelease
 from kschedctl.control_plane.scheduler.framework.versions.supported import (
     DEFAULT,
     NEWEST,
@@ -29,11 +28,9 @@ __all__ = [
     "OLDEST",
     "SUPPORTED",
     "DefaultPlugin",
-    "FeatureGate",
     "FeatureGates",
     "GroupCycle",
     "ImageVolumes",
-    "PreRelease",
     "Version",
     "VersionBehavior",
     "feature_gates",

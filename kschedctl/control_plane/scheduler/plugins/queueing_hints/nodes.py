@@ -13,8 +13,7 @@ from kschedctl.control_plane.scheduler.framework.cluster_event import (
 )
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pods.tolerations import is_tolerated
-from kschedctl.objects.selectors import NodeTerm, matches_any_term
-from kschedctl.objects.selectors import matches_required_node_affinity as matches_required_node_affinity
+from kschedctl.objects.selectors import NodeTerm, matches_any_term, matches_required_node_affinity
 
 
 def taint_interests(*, comparison_operators: bool) -> tuple[Interest, ...]:

@@ -2,11 +2,8 @@
 
 import pytest
 
-from kschedctl.control_plane.scheduler.framework.configuration import (
-    NodeAffinityArgs,
-    NodeResourcesFitArgs,
-    PodTopologySpreadArgs,
-)
+from kschedctl.control_plane.scheduler.framework.configuration import NodeAffinityArgs, PodTopologySpreadArgs
+from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import NodeResourcesFitArgs
 from kschedctl.errors import ConfigurationError
 from tests.support.configurations import plugin_set
 from tests.support.legacy_configurations import beta, filters, loaded, profile_of, scores, translated

@@ -3,11 +3,13 @@
 import pytest
 
 from kschedctl.control_plane.scheduler.framework.configuration import (
-    InterPodAffinityArgs,
     NodeAffinityArgs,
-    NodeResourcesFitArgs,
     PodTopologySpreadArgs,
     inconsistencies,
+)
+from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import (
+    InterPodAffinityArgs,
+    NodeResourcesFitArgs,
 )
 from kschedctl.errors import ConfigurationError
 from tests.support.legacy_configurations import (

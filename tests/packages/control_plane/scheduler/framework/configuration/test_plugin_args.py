@@ -4,21 +4,23 @@ import pytest
 
 from kschedctl.control_plane.scheduler.framework.configuration import (
     DefaultPreemptionArgs,
+    NodeAffinityArgs,
+    PodTopologySpreadArgs,
+    Profile,
+)
+from kschedctl.control_plane.scheduler.framework.configuration.duration import Duration
+from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import (
     DynamicResourcesArgs,
     InterPodAffinityArgs,
-    NodeAffinityArgs,
     NodeResourcesBalancedAllocationArgs,
     NodeResourcesFitArgs,
     PluginArgs,
-    PodTopologySpreadArgs,
-    Profile,
+    RequestedToCapacityRatioParam,
     ResourceSpec,
     ScoringStrategy,
     UtilizationShapePoint,
     VolumeBindingArgs,
 )
-from kschedctl.control_plane.scheduler.framework.configuration.duration import Duration
-from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import RequestedToCapacityRatioParam
 from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from tests.support.configurations import Data, configuration, error_message, load, plugin_set, plugins, with_args
 
