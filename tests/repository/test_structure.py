@@ -33,10 +33,10 @@ def test_there_are_no_import_cycles():
 
 
 @pytest.mark.parametrize(
-    ("package", "lowest"), [("causes", {"steps"}), ("reports", {"layout"}), ("operations", set())]
+    ("package", "lowest"), [("diagnosis.causes", {"steps"}), ("reports", {"layout"}), ("operations", set())]
 )
 def test_modules_beside_the_folders_lie_below_the_topics(package, lowest):
-    root = ROOT / "kschedctl" / package
+    root = ROOT.joinpath("kschedctl", *package.split("."))
     folders = {path.parent.name for path in root.glob("*/__init__.py")}
     source = "".join(path.read_text() for path in root.glob("*.py"))
     assert folders & set(re.findall(rf"from kschedctl\.{package}\.(\w+)", source)) == lowest
@@ -65,10 +65,10 @@ def test_architecture_lists_the_enforced_layers():
     )
 
 
-def test_architecture_layout_shows_every_package():
-    patterns = ("kschedctl/*/__init__.py", "kschedctl/control_plane/scheduler/*/__init__.py")
-    packages = {path.parent.name for pattern in patterns for path in ROOT.glob(pattern)}
-    assert packages <= set(re.findall(r"(\w+)/", architecture_section("Layout")))
+@pytest.mark.parametrize("contract", ["control-plane", "diagnosis"])
+def test_architecture_lists_the_layers_inside_a_package(contract):
+    cells = re.findall(r"^\| (`[^|]+) \|", architecture_section(contract.replace("-", " ").capitalize()), re.MULTILINE)
+    assert [set(re.findall(r"`(\w+)`", cell)) for cell in cells] == enforced_layers(contract)
 
 
 def test_one_function_writes_the_label_of_a_tested_step():
