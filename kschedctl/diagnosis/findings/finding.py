@@ -99,7 +99,6 @@ class CheckDefinition(Struct, frozen=True):
         summary: A clause for the headline, in which `{}` stands for the objects. Notes usually have none.
         next_step: What to do about a finding that is not a note.
         is_mistake: Whether it is a mistake in the manifests, which strict mode should not offer to accept.
-        former_id: The id under which an earlier release reported it. Accepting that id accepts this one too.
         alternative: What to do if the change is meant to stay. It replaces `next_step` beside a fix that undoes it.
         asks_for_edit: Whether the next step is to edit a manifest, so that its commands only show the rule.
         prominence: Where a screen shows its notes and unknowns.
@@ -117,7 +116,6 @@ class CheckDefinition(Struct, frozen=True):
     summary: str = ""
     next_step: str = ""
     is_mistake: bool = False
-    former_id: str = ""
     alternative: str = ""
     asks_for_edit: bool = False
     prominence: Prominence = Prominence.NORMAL
@@ -130,7 +128,7 @@ class CheckDefinition(Struct, frozen=True):
     @property
     def accepting_ids(self) -> set[str]:
         """The ids with which a user accepts it."""
-        return {self.id, self.former_id, self.narrower_id} - {""}
+        return {self.id, self.narrower_id} - {""}
 
     def finding(
         self,

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from msgspec.structs import replace
-
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.findings.checks.motion import LONG_WAIT, SLOW_POD_STEP, TIME_DECIDES
 from kschedctl.diagnosis.findings.finding import Finding
@@ -23,8 +21,6 @@ _NEEDS: Final = {Lack.CAPACITY: "capacity", Lack.QUOTA: "quota", Lack.VOLUME: "v
 
 def late_wait(wait: LateWait, others: Sequence[LateWait] = ()) -> Finding:
     """Return the unknown for a wait. `others` are late too, and may include it."""
-    was_quota_backoff = wait.lack is Lack.QUOTA and wait.is_for_own_pods and wait.limit is Deadline.PROGRESS
-    check = replace(TIME_DECIDES, former_id="quota-backoff") if was_quota_backoff else TIME_DECIDES
     workloads = sorted({other.workload for other in others} - {wait.workload})
     also = f"Pods of {titles_of(workloads)} may also wait too long." if workloads else ""
     holder = wait.holder
@@ -33,7 +29,7 @@ def late_wait(wait: LateWait, others: Sequence[LateWait] = ()) -> Finding:
     if (need := wait.quota_need) is not None:
         patch = ProposedPatch.of(need.quota, add_op(need.amount, "spec", "hard", need.entry))
         proposals.append(Proposal(step, "Ask the quota's owner first.", [patch], names_object=True))
-    return check.finding(
+    return TIME_DECIDES.finding(
         _message(wait),
         _objects(wait),
         evidence=[*_evidence(wait), also],

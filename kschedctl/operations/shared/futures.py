@@ -147,9 +147,7 @@ class Futures:
         at_once = run_change(self.present.session, [finish])
         if problem := _further_problem(at_once, stuck_anyway, finished.victim_count + len(afterward.evictions)):
             rivals.sort(key=lambda motion: motion.subject not in at_once.affected_workloads)
-            subjects = {motion.subject for motion in rivals}
-            stops_only_them = not at_once.evictions and subjects.issuperset(at_once.affected_workloads)
-            return competing_motions(rivals, problem, stops_only_them=stops_only_them)
+            return competing_motions(rivals, problem)
         is_tight = slack_of(afterward.simulator) < ENOUGH_SLACK
         for number in range(1, (self._options.orders or _ORDERS) if is_tight else 1):
             order = numbered_order(self._options, number)

@@ -27,13 +27,11 @@ class Standing(NamedTuple):
         blockers: What makes it a no, with a clause for each, the leading one first.
         doubts: The same for what keeps it from being a yes. An accepted finding is neither.
         cost: What a plan costs, or the nodes that it keeps.
-        blocks_eviction: Whether all that fails is an eviction.
     """
 
     blockers: Mapping[Claim, str] = {}
     doubts: Mapping[Claim, str] = {}
     cost: float = 0
-    blocks_eviction: bool = False
 
     @classmethod
     def of(cls, findings: Collection[Caveat], blocked: Sequence[Blocked] = (), *, fails: bool = False) -> Standing:
@@ -43,7 +41,7 @@ class Standing(NamedTuple):
         if fails or blockers:
             states = {Claim(entry.cause.code, entry.workload): predicted_state(entry) for entry in blocked}
             blockers = (states | blockers) or {_NO: next(iter(doubts.values()), "the answer is no")}
-        return cls(blockers, doubts, blocks_eviction={entry.stage for entry in blocked} == {"evict"})
+        return cls(blockers, doubts)
 
     @classmethod
     def of_error(cls, error: KschedError) -> Standing:

@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from kschedctl.diagnosis.findings.finding import Finding
-from kschedctl.objects.grouping import group_pairs
 from kschedctl.simulation.state.timing import LateWait
 
 
@@ -22,9 +21,7 @@ class WaitJudge(NamedTuple):
     min_node_count: int = 0
 
 
-def wait_findings(
-    waits: Sequence[LateWait], judge: WaitJudge, problem: str, is_open: Callable[[Finding], bool]
-) -> list[Finding]:
+def wait_findings(waits: Sequence[LateWait], judge: WaitJudge, problem: str) -> list[Finding]:
     """Return the findings about the late waits of a timed run. `problem` says why its answer is worse, if it is."""
     if not (waits or problem):
         return []
@@ -32,16 +29,11 @@ def wait_findings(
 
     ranked = sorted((wait for wait in waits if wait.node_count >= judge.min_node_count), key=_rank)
     new_waits = [wait for wait in ranked if not judge.is_old(wait)]
-    doubts = [late_wait(wait, new_waits) for wait in _one_of_each_kind(new_waits)]
-    doubts += [slow_outcome(problem)] if problem else []
-    return list(filter(is_open, doubts))[:1] or doubts[:1] or list(map(old_wait, ranked[:1]))
-
-
-def _one_of_each_kind(waits: Sequence[LateWait]) -> list[LateWait]:
-    """An earlier id accepts only some kinds of wait."""
-    return [
-        own[0] for own in group_pairs(((each.lack, each.limit, each.is_for_own_pods), each) for each in waits).values()
-    ]
+    if new_waits:
+        return [late_wait(new_waits[0], new_waits)]
+    if problem:
+        return [slow_outcome(problem)]
+    return [old_wait(ranked[0])] if ranked else []
 
 
 def _rank(wait: LateWait) -> tuple[bool, bool, float, str]:

@@ -184,7 +184,8 @@ def test_larger_quota_is_a_tested_step():
 
     assert outcome(report()) == "doubt"
     assert report()["fixes"][0]["changes"][0]["patch"][0]["value"] == "4"
-    assert outcome(report("--allow-caveat", "quota-backoff")) != "doubt"  # its id in earlier releases
+    assert outcome(report("--allow-caveat", "quota-backoff")) == "doubt"  # another check has that id
+    assert outcome(report("--allow-caveat", "long-wait")) != "doubt"
 
 
 # Losses and drains

@@ -133,13 +133,12 @@ def test_naming_a_dead_node_does_not_settle_its_pods(command, manifests, engine_
     assert deciding(ask(command, cluster, [web(4), *manifests], taint=taint)) == expected
 
 
-@pytest.mark.parametrize(("stranded_count", "expected"), [(3, "d1"), (0, "yes")])
-def test_former_id_accepts_only_the_doubt_about_a_rollout(stranded_count, expected):
+def test_id_of_another_check_does_not_accept_the_doubt_about_a_rollout():
     growing = rolling("api", 3, hosts(3), ["c1"], old_cpu=100, is_ready=False)
-    cluster = [*WEB, *growing, DOWN, *deployment("db", ["d1"] * stranded_count)]
+    cluster = [*WEB, *growing]
 
     assert deciding(ask("gate", cluster, [web(7)])) == "api"
-    assert deciding(ask("gate --allow-caveat workload-unfinished", cluster, [web(7)])) == expected
+    assert deciding(ask("gate --allow-caveat workload-unfinished", cluster, [web(7)])) == "api"
 
 
 @pytest.mark.parametrize(("engine_count", "expected"), [(5, "gone"), (4, "yes")])

@@ -264,10 +264,11 @@ def test_resource_is_unknown_unless_its_rendered_objects_are_in_the_input(ask, r
     assert caveats(report) == ([] if is_rendered else ["not-rendered"])
 
 
-def test_accepting_the_id_of_earlier_releases_accepts_an_unrendered_resource(ask):
+@pytest.mark.parametrize(("caveat", "is_accepted"), [("not-rendered", True), ("kinds-not-evaluated", False)])
+def test_only_its_own_id_accepts_an_unrendered_resource(ask, caveat, is_accepted):
     files = {"cluster": CLUSTER, "chart": [bundle(*HELM_RELEASE), web()]}
-    report = ask(f"{SIMULATE} --allow-caveat kinds-not-evaluated", **files)[1]
-    assert [caveat["accepted"] for caveat in report["findings"] if caveat["code"] == "not-rendered"] == [True]
+    report = ask(f"{SIMULATE} --allow-caveat {caveat}", **files)[1]
+    assert [caveat["accepted"] for caveat in report["findings"] if caveat["code"] == "not-rendered"] == [is_accepted]
 
 
 @pytest.mark.parametrize(("spec", "expected"), [({}, []), ({"patches": [{}]}, ["not-rendered"])])

@@ -86,12 +86,11 @@ def assumed_finished(motions: Sequence[Motion], victims: Sequence[tuple[str, str
     return replace(finding, asides=tuple(operations))
 
 
-def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool, blocks_eviction: bool) -> Finding:
+def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool) -> Finding:
     """Return the unknown for a pass that holds only if some operations finish, or only if they do not."""
     first = motions[0]
     condition = f"{'Until' if is_needed else 'Once'} {_awaited_state(first)}"
-    former_id = ("workload-waiting" if blocks_eviction else "") if is_needed else "workload-unfinished"
-    return _under_way(motions, former_id).finding(
+    return _under_way(motions).finding(
         f"it depends on {_operations(motions)}",
         [motion.subject for motion in motions],
         evidence=[as_sentence(f"{first.doubt}. {condition}, {problem}")],
@@ -100,9 +99,9 @@ def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool
     )
 
 
-def competing_motions(motions: Sequence[Motion], problem: str, *, stops_only_them: bool) -> Finding:
+def competing_motions(motions: Sequence[Motion], problem: str) -> Finding:
     """Return the unknown for a change that succeeds after some operations, but not alongside them."""
-    return _under_way(motions, "workload-unfinished" if stops_only_them else "").finding(
+    return _under_way(motions).finding(
         f"it must wait for {_operations(motions)}",
         [motion.subject for motion in motions],
         evidence=[as_sentence(f"If it starts before that has finished, {problem}")],
@@ -140,16 +139,8 @@ def not_finished(motions: Sequence[Motion]) -> Finding:
     return UNDER_WAY.finding(message, keys, evidence=evidence, next_step=_wait_step(motions[0]))
 
 
-def _under_way(motions: Sequence[Motion], former_id: str) -> CheckDefinition:
-    """Return the check. Two doubts about rollouts had other ids before 0.12.0, which pipelines may accept.
-
-    Those are a PDB that counts on new pods, and later pods that would not fit. A change that needs the capacity of a
-    rollout was a failure, which no former id may turn into a pass.
-    """
-    if all(motion.is_slow for motion in motions):
-        return TIME_DECIDES
-    is_about_rollouts = all(motion.resumes_controller for motion in motions)
-    return replace(UNDER_WAY, former_id=former_id) if is_about_rollouts else UNDER_WAY
+def _under_way(motions: Sequence[Motion]) -> CheckDefinition:
+    return TIME_DECIDES if all(motion.is_slow for motion in motions) else UNDER_WAY
 
 
 def _operation(motion: Motion) -> str:

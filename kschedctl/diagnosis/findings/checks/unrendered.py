@@ -30,7 +30,6 @@ NOT_RENDERED = register(
     "A HelmRelease, Flux Kustomization or Argo CD Application is in the manifests, but its rendered objects are not.",
     "the objects of {} are not in the input",
     "Render them, and pass the result with -f",
-    former_id="kinds-not-evaluated",
     excuse=Excuse.SHARED,
 )
 SYNC_FAILS = register(

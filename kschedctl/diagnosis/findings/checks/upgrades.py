@@ -54,7 +54,6 @@ UPGRADE_ZONES_ASSUMED = register(
     "An upgraded pool spans zones and chooses those of its new nodes, but some pods need the zone of a single node.",
     "{} needs a new node in its zone",
     "Use one node pool for each zone, or check after each step that every zone still has a node",
-    former_id=UPGRADE_ASSUMED.id,
     excuse=Excuse.SHARED,
 )
 UPGRADE_LOSES_LABELS = register(

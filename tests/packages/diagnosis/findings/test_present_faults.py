@@ -179,7 +179,7 @@ def test_drain_doubts_a_young_revision_only_if_a_pdb_counts_on_it(command, min_a
     *others, new_pod = rollout(0)
     cluster = [*others, patched(new_pod, spec={"nodeName": "b1"}), m.pdb("web", minAvailable=min_available)]
     assert Case(command, cluster).report()["verdict"] == ("unknown" if is_doubted else "yes")
-    assert Case(f"{command} --allow-caveat workload-waiting", cluster).report()["verdict"] == "yes"
+    assert Case(f"{command} --allow-caveat under-way", cluster).report()["verdict"] == "yes"
 
 
 @pytest.mark.parametrize(("policy", "is_doubted"), [("IfHealthyBudget", True), ("AlwaysAllow", False)])
