@@ -171,7 +171,6 @@ def scheduler_of(
         UnsupportedError: The version is invalid.
         UsageError: A gate is unknown or locked.
     """
-    version = version and str(version)  # a Version was a string in the first release
     return read_scheduler_settings(
         path, version=version, gates=gates, stdin=stdin, registry=registry, ignore_unknown=ignore_unknown
     ).configuration()

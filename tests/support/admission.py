@@ -8,7 +8,9 @@ from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.admission.context import AdmissionContext
 from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
 from kschedctl.control_plane.admission.rejection import AdmissionRejection
-from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
+from kschedctl.control_plane.apiserver.control import AdmissionControl
+from kschedctl.control_plane.apiserver.pod_requests import PodAdmission
+from kschedctl.control_plane.apiserver.state import AdmissionInputs, KnownCluster
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
@@ -26,6 +28,15 @@ SUBDOMAIN_SYNTAX = (
     "start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is "
     "'[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')"
 )
+
+
+def admit_in_context(chain: ExistingPodAdmission, pod: Pod) -> AdmittedPod | AdmissionRejection:
+    """Admit one pod to a cluster of which only the classes and LimitRanges are known."""
+    context = chain.context
+    limit_ranges = (limit_range for group in context.limit_ranges.values() for limit_range in group)
+    cluster = KnownCluster([*context.priority_classes.values(), *context.runtime_classes.values(), *limit_ranges])
+    inputs = AdmissionInputs(cluster, context.gates, missing_classes_refuse=context.missing_classes_refuse)
+    return PodAdmission(AdmissionControl.of(inputs, cluster.store.all), chain).admit(pod, cluster.store)
 
 
 def container(**fields: Any) -> dict[str, Any]:

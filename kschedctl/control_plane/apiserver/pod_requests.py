@@ -13,7 +13,7 @@ from kschedctl.control_plane.admission.rejection import AdmissionRejection, Rule
 from kschedctl.control_plane.apiserver.control import AdmissionControl
 from kschedctl.control_plane.apiserver.plugins.pod_validation import metadata_key, name_problems, spec_key
 from kschedctl.control_plane.apiserver.request import AdmissionRequest, AdmissionResponse, Refused
-from kschedctl.control_plane.apiserver.state import AdmissionInputs, AdmissionState, KnownCluster
+from kschedctl.control_plane.apiserver.state import AdmissionInputs, AdmissionState
 from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import find_workload, owner_chain
 from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
 from kschedctl.control_plane.workloads import Workload, WorkloadKey, replica_count
@@ -214,15 +214,6 @@ class PodAdmission:
                 own_owners = tuple(key for key in owners if key != key_of(obj))
                 controller = find_workload(own_owners[0], objects) if own_owners else None
                 yield AdmissionRequest.write(obj, sender=creator, owners=own_owners, controller=controller)
-
-
-def admit_in_context(chain: ExistingPodAdmission, pod: Pod) -> AdmittedPod | AdmissionRejection:
-    """Admit one pod to a cluster of which only the classes and LimitRanges are known."""
-    context = chain.context
-    limit_ranges = (limit_range for group in context.limit_ranges.values() for limit_range in group)
-    cluster = KnownCluster([*context.priority_classes.values(), *context.runtime_classes.values(), *limit_ranges])
-    inputs = AdmissionInputs(cluster, context.gates, missing_classes_refuse=context.missing_classes_refuse)
-    return PodAdmission(AdmissionControl.of(inputs, cluster.store.all), chain).admit(pod, cluster.store)
 
 
 def _generated_objects(pod: Pod, objects: ObjectStore) -> Iterator[tuple[TopLevel, str]]:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.defaults import default_node, default_pod_spec
@@ -222,9 +220,3 @@ def _no_op_reason(api_state: ApiState, workload: Workload, *, is_unchanged_rollo
     if isinstance(workload, ROLLOUT_KINDS):
         return UnchangedNote("no rollout, as its pod template is unchanged")
     return "no rollout, as its controller never replaces running pods"
-
-
-def apply_manifests(api_state: ApiState, objects: Iterable[TopLevel], rollout: RolloutMode) -> None:
-    """Apply objects in their order."""
-    for obj in objects:
-        apply_object(api_state, obj, rollout)

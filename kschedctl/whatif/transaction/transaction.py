@@ -160,13 +160,6 @@ class Transaction:
         self._check_open()
         return self._place_tracked_pod(self._node_rows(nodes), self._get_or_create_pending(pod), preempt=preempt)
 
-    def place_all(
-        self, pods: Iterable[PodLike], *, nodes: Iterable[str] | None = None, preempt: bool = False
-    ) -> list[PlacementAnswer]:
-        """Call `place` for each pod in order."""
-        allowed_nodes = None if nodes is None else tuple(nodes)
-        return [self.place(pod, nodes=allowed_nodes, preempt=preempt) for pod in pods]
-
     def fill(self, pod: Pod | Mapping[str, Any], most: int, *, nodes: Iterable[str] | None = None) -> Filled:
         """Place up to `most` copies of a pod, named `NAME-1`, `NAME-2` and so on, until one is not scheduled.
 
@@ -236,16 +229,6 @@ class Transaction:
         self._simulator.informer.sync()
         return Removed(stored_pod.full_name, node)
 
-    def put_back(self, removed: Removed) -> PlacementAnswer:
-        """Place a removed pod on its former node, if it still fits.
-
-        Raises:
-            UsageError: The pod had no node, or the node no longer exists.
-        """
-        if removed.node is None:
-            raise UsageError(f"cannot put back {removed.pod}: it was not bound to a node")
-        return self.place(removed, nodes=[removed.node])
-
     def node_of(self, pod: str) -> str | None:
         """Return a pod's node, or None if the pod is pending or does not exist."""
         stored_pod = self._find_pod(pod)
@@ -300,14 +283,6 @@ class Transaction:
     def label(self, name: str, key: str, value: str | None) -> None:
         """Set a node label, or remove it if the value is None."""
         self.change_node(name, lambda node: with_label(node, key, value))
-
-    def set_allocatable(self, name: str, amounts: Mapping[str, str]) -> None:
-        """Override some of a node's allocatable resources, for example with `{"cpu": "16"}`."""
-
-        def override(node: Node) -> Node:
-            return replace(node, status=replace(node.status, allocatable={**node.status.allocatable, **amounts}))
-
-        self.change_node(name, override)
 
     def add_node(self, node: Node) -> None:
         """Add a node after the others, and schedule its DaemonSet pods.

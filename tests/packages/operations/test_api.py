@@ -101,7 +101,7 @@ def test_pods_from_workload_manifests_can_be_placed_in_transaction():
     result = pods_in(cluster, str(FIXTURES / "release-shop" / "manifests"))
     assert len({pod.full_name for pod in result}) == len(result) > 1
     with cluster.transaction(diagnose=False) as trial:
-        assert {answer.outcome for answer in trial.place_all(result)} <= {"Scheduled", "Unschedulable"}
+        assert {trial.place(each).outcome for each in result} <= {"Scheduled", "Unschedulable"}
 
 
 def test_running_pod_is_evaluated_as_if_recreated():

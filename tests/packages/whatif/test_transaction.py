@@ -32,6 +32,11 @@ from tests.support.random_clusters import random_objects, random_pod
 from tests.support.whatif import without_controllers
 
 
+def with_cpu(amount):
+    """Return an edit of a node's allocatable cpu."""
+    return lambda old: replace(old, status=replace(old.status, allocatable={**old.status.allocatable, "cpu": amount}))
+
+
 def shop(*more: Data) -> Session:
     """Build two 2-CPU nodes, one of them tainted, with one running pod and one pending pod."""
     return session(
@@ -89,15 +94,6 @@ def test_placement_can_be_restricted_to_given_nodes() -> None:
     assert (nowhere.node, nowhere.message) == (None, "no nodes available to schedule pods")
 
 
-def test_place_all_schedules_pods_in_the_given_order() -> None:
-    first = pod("one", cpu="400m")
-    two = pod("two", cpu="300m")
-    with Transaction(shop()) as trial:
-        assert [p.node for p in trial.place_all([first, two])] == ["n1", None]
-    with Transaction(shop()) as trial:
-        assert [p.node for p in trial.place_all([two, first])] == ["n1", None]
-
-
 def test_place_preempts_only_if_preempt_is_set() -> None:
     urgent = pod("urgent", cpu="1", priority=10)
     with Transaction(shop()) as trial:
@@ -131,10 +127,10 @@ def test_removed_pod_can_be_put_back_only_if_it_still_fits() -> None:
         removed = trial.remove("default/old")
         assert (removed.pod, removed.node) == ("default/old", "n1")
         assert trial.pods_on("n1") == ()
-        assert trial.put_back(removed).node == "n1"
+        assert trial.place(removed, nodes=["n1"]).node == "n1"
         trial.remove("default/old")
         trial.place(pod("web", cpu="1"))
-        assert trial.put_back(removed).message == "0/1 nodes are available: 1 Insufficient cpu."
+        assert trial.place(removed, nodes=["n1"]).message == "0/1 nodes are available: 1 Insufficient cpu."
 
 
 def test_existing_pending_pod_can_be_placed_by_name() -> None:
@@ -175,7 +171,7 @@ def test_placements_and_victims_match_a_simulation(seed: int) -> None:
         simulator.settle()
         expected.append((task.node, tuple(task.victims)))
     with Transaction(loaded(seed), diagnose=False) as trial:
-        result = trial.place_all(candidates, preempt=True)
+        result = [trial.place(candidate, preempt=True) for candidate in candidates]
     assert [(answer.node, answer.evicted) for answer in result] == expected
     assert any(answer.evicted for answer in result)
 
@@ -197,7 +193,7 @@ def test_unschedulable_pod_can_be_retried_after_a_change() -> None:
         pytest.param(lambda t: t.taint("n1", Taint(key="a", effect="NoSchedule")), ["TaintToleration"], id="tainted"),
         pytest.param(lambda t: t.label("n1", ZONE, "z"), ["NodeAffinity"], id="labelled"),
         pytest.param(lambda t: t.label("n1", ZONE, None), ["NodeAffinity"], id="label taken off"),
-        pytest.param(lambda t: t.set_allocatable("n1", {"cpu": "1"}), ["NodeResourcesFit"], id="other room"),
+        pytest.param(lambda t: t.change_node("n1", with_cpu("1")), ["NodeResourcesFit"], id="other room"),
     ],
 )
 def test_node_change_in_a_fork_affects_scheduling_until_undone(
@@ -240,9 +236,13 @@ def test_fork_changes_are_undone_unless_kept() -> None:
 
 
 def test_exception_rolls_back_the_transaction() -> None:
+    def place_and_fail(trial):
+        trial.place(pod("web", cpu="100m"))
+        trial.place("none")
+
     asked = shop()
     with pytest.raises(UsageError), Transaction(asked) as trial:
-        trial.place_all([pod("web", cpu="100m"), "none"])
+        place_and_fail(trial)
     assert not asked.in_transaction
     assert len(asked.cluster.usage.pods[0]) == 1
 
@@ -261,8 +261,7 @@ def test_exception_rolls_back_the_transaction() -> None:
             "cannot rename node n1 to n7",
             id="another name",
         ),
-        pytest.param(lambda t: t.set_allocatable("n1", {"cpu": "many"}), "many", id="no quantity"),
-        pytest.param(lambda t: t.put_back(t.remove("waits")), "cannot put back default/waits", id="was on no node"),
+        pytest.param(lambda t: t.change_node("n1", with_cpu("many")), "many", id="no quantity"),
         pytest.param(lambda t: t.put(t.node("n1")), "do not accept a Node", id="a node as an object"),
         pytest.param(lambda t: t.keep(), "cannot keep the outermost", id="nobody to keep it"),
         pytest.param(
@@ -393,7 +392,7 @@ CHANGES: tuple[Callable[[Transaction, str], None], ...] = (
     lambda t, n: t.untaint(n, "dedicated"),
     lambda t, n: t.label(n, ZONE, "b"),
     lambda t, n: t.label(n, "disk", None),
-    lambda t, n: t.set_allocatable(n, {"cpu": "500m"}),
+    lambda t, n: t.change_node(n, with_cpu("500m")),
 )
 
 

@@ -75,10 +75,6 @@ class ClusterDevices:
         claims = objects.all(ResourceClaim).values()
         return ClaimTracker(devices, claims, features=features)
 
-    def add_claim(self, claim: ResourceClaim) -> None:
-        """Add a claim generated for a hypothetical pod. The change is journaled."""
-        self._apply_change(lambda ledger: ledger.add(claim))
-
     def _on_pod_removed(self, pod: PodRecord) -> None:
         """Release the devices of a deleted pod. The change is journaled."""
         if self.releases_on_delete and _may_hold_devices(pod):

@@ -10,9 +10,8 @@ from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
 from kschedctl.control_plane.admission.rejection import AdmissionRejection
 from kschedctl.control_plane.admission.validation.document import name_document
 from kschedctl.control_plane.admission.validation.metadata import validate_object_name
-from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.pod import Pod
-from tests.support.admission import container, existing, limit_range, pod, priority_class
+from tests.support.admission import admit_in_context, container, existing, limit_range, pod, priority_class
 from tests.support.builders import admission_context
 
 CONTEXT = admission_context(

@@ -14,11 +14,11 @@ from kschedctl.control_plane.admission.context import AdmissionContext
 from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
 from kschedctl.control_plane.admission.feature_gates import AdmissionGates
 from kschedctl.control_plane.admission.rejection import AdmissionRejection
-from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
 from kschedctl.control_plane.scheduler.framework.versions import feature_gates, get_version, parse_version
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
+from tests.support.admission import admit_in_context
 from tests.support.conformance import KNOWN_MESSAGE_AGREEMENT, KNOWN_REJECTION_AGREEMENT, corpus_files, verdict
 
 

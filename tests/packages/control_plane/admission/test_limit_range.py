@@ -4,8 +4,7 @@ import pytest
 
 from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
 from kschedctl.control_plane.admission.rejection import AdmissionRejection
-from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
-from tests.support.admission import admitted, container, existing, limit_range, pod
+from tests.support.admission import admit_in_context, admitted, container, existing, limit_range, pod
 from tests.support.builders import admission_context
 
 

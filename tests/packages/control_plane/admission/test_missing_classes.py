@@ -4,11 +4,10 @@ import pytest
 
 from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
 from kschedctl.control_plane.admission.rejection import AdmissionRejection
-from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain_pod
 from kschedctl.operations.scheduler import scheduler_of
-from tests.support.admission import pod
+from tests.support.admission import admit_in_context, pod
 from tests.support.builders import admission_context, made, node
 from tests.support.builders import pod as plain
 

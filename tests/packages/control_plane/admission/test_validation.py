@@ -9,12 +9,12 @@ from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
 from kschedctl.control_plane.admission.feature_gates import AdmissionGates
 from kschedctl.control_plane.admission.rejection import AdmissionRejection
-from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.pod import Pod
 from tests.support.admission import (
     CONTAINER,
     LABEL_SYNTAX,
     SUBDOMAIN_SYNTAX,
+    admit_in_context,
     admitted,
     container,
     pod,

@@ -230,25 +230,6 @@ def test_removing_a_pod_deletes_its_extended_resource_claim() -> None:
     assert decide(loaded, pod("q", extended={resource: "1"})).outcome is Outcome.UNSCHEDULABLE
 
 
-def test_claim_updated_before_the_first_decision_takes_effect() -> None:
-    loaded = session(gpus("n1", "a"), claim("c", exactly("r", 2)), nodes=("n1",))
-    start = loaded.cluster.mark()
-    ClusterDevices.for_cluster(loaded.cluster).add_claim(claim("c", exactly()))
-    assert decide(loaded, pod("p", "c")).outcome is Outcome.SCHEDULED
-    loaded.cluster.undo_to(start)
-    assert decide(loaded, pod("q", "c")).outcome is Outcome.UNSCHEDULABLE
-
-
-def test_added_claim_is_visible_until_undone() -> None:
-    loaded = session(gpus("n1", "a"), nodes=("n1",))
-    start = loaded.cluster.mark()
-    ClusterDevices.for_cluster(loaded.cluster).add_claim(claim("c", exactly()))
-    assert decide(loaded, pod("p", "c")).outcome is Outcome.SCHEDULED
-    loaded.cluster.undo_to(start)
-    gated = decide(loaded, pod("q", "c"))
-    assert (gated.outcome, gated.message) == (Outcome.GATED, 'could not find ResourceClaim "d/c"')
-
-
 def test_pods_differing_only_in_claim_status_are_not_equivalent() -> None:
     """The first pod's status says it needs no claim. The second has a claim, and there are no devices."""
     metadata = {"namespace": "d", "labels": {"app": "train"}}
