@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
-from typing import Any
 from urllib.parse import unquote, urlencode
 
 from msgspec import Struct
@@ -19,7 +17,7 @@ from kschedctl.live.credentials import Credentials, impersonation_headers
 from kschedctl.live.errors import IncompleteResponse, NoConnection, tls_trouble
 from kschedctl.live.exec_plugin import ExecRunner
 from kschedctl.live.kubeconfig import SelectedContext, default_environment, select_context
-from kschedctl.live.kubeconfig_file import ClusterEntry, UserEntry
+from kschedctl.live.kubeconfig_file import UserEntry
 from kschedctl.live.masking import SecretMask
 from kschedctl.live.redirects import REDIRECT_STATUSES, RedirectRefused, redirect_target
 from kschedctl.live.transport import connection_pool, tls_context
@@ -38,7 +36,7 @@ class Response(Struct, frozen=True):
 
 
 class Connection:
-    """A read-only client for one API server. Create it with `connect`, or from a `kubernetes.client.ApiClient`.
+    """A read-only client for one API server. Create it with `connect`.
 
     Attributes:
         server: The server URL, without credentials.
@@ -47,24 +45,8 @@ class Connection:
         impersonated: The impersonated user and groups; empty if there are none.
     """
 
-    def __init__(
-        self,
-        client: Any,
-        context: str = "",
-        headers: Sequence[tuple[str, str]] = (),
-        *,
-        as_user: str | None = None,
-        as_groups: Sequence[str] = (),
-    ) -> None:
-        self._client = client
-        self._lock = threading.Lock()
-        cluster = ClusterEntry(server=client.configuration.host, proxy_url=client.configuration.proxy or "")
-        user = UserEntry(as_user=as_user or "", as_groups=tuple(as_groups))
-        self._configure(SelectedContext(context, "", cluster, user), {}, SecretMask())
-        self._headers += headers
-        self._connection_pool = client.rest_client.pool_manager
-
-    def _configure(self, context: SelectedContext, environment: Mapping[str, str], secret_mask: SecretMask) -> None:
+    def __init__(self, context: SelectedContext, environment: Mapping[str, str], exec_runner: ExecRunner) -> None:
+        secret_mask = exec_runner.mask
         cluster = context.cluster
         user = context.user
         url = parse_url(cluster.server, f"the server of context {context.name!r}", ("https", "http"))
@@ -84,19 +66,11 @@ class Connection:
             ("User-Agent", f"kschedctl/{__version__}"),
             *impersonation_headers(user),
         ]
-
-    def _authorization(self) -> str:
-        with self._lock:  # the client renews an expiring token here
-            settings = self._client.configuration.auth_settings().values()
-            header = next(
-                (str(setting["value"]) for setting in settings if setting["in"] == "header" and setting["value"]), ""
-            )
-            self._secret_mask.add(header.split(" ", 1)[-1])
-        return header
-
-    def _renew_credentials(self, rejected_header: str) -> bool:
-        """Return whether there are other credentials to try after a 401."""
-        return False
+        # Like kubectl, never send the user's credentials over plain HTTP.
+        uses_tls = self.server.startswith("https:")
+        self._credentials = Credentials(user if uses_tls else UserEntry(), exec_runner.run, secret_mask)
+        tls = tls_context(cluster, self._credentials.key_pair) if uses_tls else None
+        self._connection_pool = connection_pool(cluster, tls, self._proxy, secret_mask)
 
     def __str__(self) -> str:
         return f"context {self.context} ({self.server})" if self.context else self.server
@@ -158,10 +132,10 @@ class Connection:
         deadline = time.monotonic() + timeout
         followed_count = 0
         while timeout > 0:
-            authorization = self._authorization()
+            authorization = self._credentials.authorization()
             response = send(url, authorization, timeout)
-            if response.status == 401 and self._renew_credentials(authorization):
-                response = send(url, self._authorization(), timeout)
+            if response.status == 401 and self._credentials.renew(authorization):
+                response = send(url, self._credentials.authorization(), timeout)
             if response.status not in REDIRECT_STATUSES or not (location := response.headers.get("Location")):
                 return response
             try:
@@ -221,24 +195,6 @@ def _accepted_types(path: str, query: Mapping[str, str]) -> str:
     return ""
 
 
-class _KubeconfigConnection(Connection):
-    """A connection that handles credentials, TLS and proxies as kubectl does, without an ApiClient."""
-
-    def __init__(self, context: SelectedContext, environment: Mapping[str, str], exec_runner: ExecRunner) -> None:
-        self._configure(context, environment, exec_runner.mask)
-        # Like kubectl, never send the user's credentials over plain HTTP.
-        uses_tls = self.server.startswith("https:")
-        self._credentials = Credentials(context.user if uses_tls else UserEntry(), exec_runner.run, self._secret_mask)
-        tls = tls_context(context.cluster, self._credentials.key_pair) if uses_tls else None
-        self._connection_pool = connection_pool(context.cluster, tls, self._proxy, self._secret_mask)
-
-    def _authorization(self) -> str:
-        return self._credentials.authorization()
-
-    def _renew_credentials(self, rejected_header: str) -> bool:
-        return self._credentials.renew(rejected_header)
-
-
 def _os_error_reason(error: Exception) -> str:
     """Return the operating system's reason for a failed connection, if it gave one."""
     cause = error.__cause__ or error.__context__ or error
@@ -277,4 +233,4 @@ def connect(
     user = selected_context.user
     user = replace(user, as_user=as_user or user.as_user, as_groups=as_groups or user.as_groups)
     exec_runner = ExecRunner(selected_context.cluster, SecretMask(), timeout, interactive, terminal or interactive)
-    return _KubeconfigConnection(replace(selected_context, user=user), environment, exec_runner)
+    return Connection(replace(selected_context, user=user), environment, exec_runner)

@@ -61,7 +61,6 @@ class ExecRunner(Struct, frozen=True):
     Attributes:
         interactive: Whether a plugin may read stdin.
         terminal: Whether a plugin's stderr goes directly to the user, who may need to see a login URL.
-        directory: A plugin's working directory; defaults to the current one.
     """
 
     cluster: ClusterEntry
@@ -69,7 +68,6 @@ class ExecRunner(Struct, frozen=True):
     timeout: float
     interactive: bool
     terminal: bool
-    directory: str | None = None
 
     def run(self, exec_plugin: ExecEntry) -> ExecStatus:
         """Run the plugin and return its credentials."""
@@ -114,7 +112,7 @@ class ExecRunner(Struct, frozen=True):
 
     def _execute(self, exec_plugin: ExecEntry) -> tuple[int, str, str]:
         interactive = self.interactive and exec_plugin.interactive_mode != "Never"
-        environment = _plugin_environment(exec_plugin)
+        environment = os.environ | {variable.name: variable.value for variable in exec_plugin.env}
         for name, value in environment.items():
             if len(value) >= 16:  # inherited secrets, but not switches such as USE_KEYRING=1
                 self.mask.add_named(name, value)
@@ -126,7 +124,6 @@ class ExecRunner(Struct, frozen=True):
                 stdin=None if interactive else subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=None if self.terminal else subprocess.PIPE,
-                cwd=self.directory,
                 env=environment,
                 encoding="utf-8",
                 errors="replace",
@@ -168,15 +165,6 @@ class ExecRunner(Struct, frozen=True):
             elif not self.terminal and hasattr(os, "killpg"):
                 os.killpg(process.pid, signal.SIGKILL)
         process.kill()
-
-
-def _plugin_environment(exec_plugin: ExecEntry) -> dict[str, str]:
-    """Return the inherited environment with the plugin's `env` added."""
-    import kubernetes
-
-    kubernetes_config: Any = kubernetes.config
-    config_node = kubernetes_config.kube_config.ConfigNode("exec", msgspec.to_builtins(exec_plugin))
-    return dict(kubernetes_config.exec_provider.ExecProvider(config_node, None).env)
 
 
 def _plugin_error(exec_plugin: ExecEntry, problem: str, hint: str = "") -> ClusterError:

@@ -30,13 +30,11 @@ class SelectedContext(Struct, frozen=True):
 
 
 def default_environment() -> dict[str, str]:
-    """Return KUBECONFIG and the proxy variables as the Kubernetes client and urllib see them."""
+    """Return KUBECONFIG and the proxy variables of the process."""
     from urllib.request import getproxies_environment
 
-    from kubernetes.config import KUBE_CONFIG_DEFAULT_LOCATION
-
     proxies = {f"{scheme}_proxy": url for scheme, url in getproxies_environment().items()}
-    return {"KUBECONFIG": str(KUBE_CONFIG_DEFAULT_LOCATION), **proxies}
+    return {"KUBECONFIG": os.environ.get("KUBECONFIG", ""), **proxies}
 
 
 def select_context(

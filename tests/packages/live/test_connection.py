@@ -60,12 +60,11 @@ class TestCredentials:
         assert nodes_seen_by(connect(edit(change))) == 45
 
     def test_in_cluster_service_account_is_used_without_kubeconfig(self, monkeypatch, tmp_path, server):
-        from kubernetes import config
         from kubernetes.config import incluster_config
 
         (tmp_path / "token").write_text(TOKENS["admin"])
         host, port = server.url.removeprefix("https://").split(":")
-        monkeypatch.setattr(config, "KUBE_CONFIG_DEFAULT_LOCATION", str(tmp_path / "absent"))
+        monkeypatch.setenv("KUBECONFIG", str(tmp_path / "absent"))
         monkeypatch.setattr(incluster_config, "SERVICE_TOKEN_FILENAME", str(tmp_path / "token"))
         monkeypatch.setattr(incluster_config, "SERVICE_CERT_FILENAME", str(CERTIFICATE))
         monkeypatch.setenv("KUBERNETES_SERVICE_HOST", host)
@@ -88,18 +87,14 @@ class TestConnectionErrors:
         assert caught.value.hint == "use --context with one of admin, invalid, viewer"
 
     def test_no_kubeconfig_or_service_account_is_an_error(self, monkeypatch, tmp_path):
-        from kubernetes import config
-
-        monkeypatch.setattr(config, "KUBE_CONFIG_DEFAULT_LOCATION", str(tmp_path / "absent"))
+        monkeypatch.setenv("KUBECONFIG", str(tmp_path / "absent"))
         monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
         with pytest.raises(ClusterError, match="no kubeconfig or in-cluster service account found") as caught:
             connect()
         assert caught.value.hint == "name a cluster with --kubeconfig FILE or --context NAME"
 
     def test_context_without_kubeconfig_is_an_error(self, monkeypatch, tmp_path):
-        from kubernetes import config
-
-        monkeypatch.setattr(config, "KUBE_CONFIG_DEFAULT_LOCATION", str(tmp_path / "absent"))
+        monkeypatch.setenv("KUBECONFIG", str(tmp_path / "absent"))
         with pytest.raises(ClusterError, match="context 'prod' not found"):
             connect(context="prod")
 

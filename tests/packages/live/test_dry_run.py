@@ -3,7 +3,7 @@
 import io
 import json
 import pickle
-from types import SimpleNamespace
+from unittest.mock import patch
 from urllib.parse import urlsplit
 
 import pytest
@@ -14,6 +14,10 @@ from kschedctl import Cluster, SimulationQuestion, explain
 from kschedctl.control_plane.admission.dry_run import ObjectName, artifact_reason
 from kschedctl.errors import ClusterError
 from kschedctl.live import Connection
+from kschedctl.live.exec_plugin import ExecRunner
+from kschedctl.live.kubeconfig import SelectedContext
+from kschedctl.live.kubeconfig_file import ClusterEntry, UserEntry
+from kschedctl.live.masking import SecretMask
 from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied
 from kschedctl.whatif.changes.changes import Delete, Scale
 from tests.support import cli
@@ -48,8 +52,9 @@ class Pool:
         return urllib3.HTTPResponse(io.BytesIO(json.dumps(document).encode()), status=status, preload_content=False)
 
     def connection(self):
-        configuration = SimpleNamespace(host="https://127.0.0.1", proxy=None, auth_settings=dict)
-        return Connection(SimpleNamespace(configuration=configuration, rest_client=SimpleNamespace(pool_manager=self)))
+        context = SelectedContext("", "", ClusterEntry(server="https://127.0.0.1"), UserEntry())
+        with patch("kschedctl.live.connection.connection_pool", return_value=self):
+            return Connection(context, {}, ExecRunner(context.cluster, SecretMask(), 1, False, False))
 
 
 @pytest.fixture

@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import subprocess
+import sys
 from datetime import UTC, datetime
 
 import pytest
@@ -136,6 +137,12 @@ class TestFailingPlugin:
             connect(path, timeout=0.01)
         with pipes[0] as pipe:
             assert pipe.read() == ""  # blocks while the child lives
+
+
+def test_plugin_runs_without_the_kubernetes_package(with_plugin, monkeypatch):
+    for name in ("kubernetes", "kubernetes.config"):
+        monkeypatch.setitem(sys.modules, name, None)
+    assert connect(with_plugin(f"echo '{credential(token='t')}'")).context == "admin"
 
 
 def test_plugin_inherits_environment_variables(with_plugin, monkeypatch):

@@ -10,6 +10,7 @@ import pytest
 from commands.main import run
 from kschedctl.errors import ClusterError
 from kschedctl.live import TakeOptions, connect, take_snapshot
+from tests.support.live.clock import NEVER
 from tests.support.live.proxy import closed_port, proxy_to
 from tests.support.live.server import CERTIFICATE, TOKENS, Reply, status
 
@@ -65,6 +66,8 @@ USERS = [
     ({"auth-provider": {"name": "oidc", "config": {"id-token": SECRET}}}, "returned no token"),
     ({"auth-provider": {"name": "oidc", "config": {"refresh-token": SECRET}}}, "failed"),
     (plugin("", SECRET, command="./absent"), "cannot be run"),
+    (plugin("", args=SECRET), "Expected `array`"),
+    (plugin('echo "$2"', "--token", SECRET), "returned no credentials"),
     (plugin("", f"{SECRET}\0"), "invalid character"),
     (plugin("", SECRET, interactiveMode="Always"), "requires a terminal"),
     (plugin('echo "$@" >&2; exit 1', f"--oidc-client-secret={SECRET}"), "secret=***"),
@@ -114,6 +117,26 @@ def test_token_echoed_by_server_is_not_leaked(configure, fails, server, code):
     for path in ("/api/v1/pods", "/api/v1/namespaces/default/pods", "/api/v1/nodes"):
         server.always(path, Reply(code, {"message": f"bad token {SECRET}"}))
     fails(configure({"token": SECRET}), str(code))
+
+
+def test_rotated_token_is_sent_and_masked(configure, server, tmp_path):
+    (tmp_path / "token").write_text("first")
+    connection = connect(configure({"tokenFile": "token"}))
+    (tmp_path / "token").write_text(SECRET)
+    server.always("/version", status(401, "Unauthorized", f"rejected {SECRET}"))
+
+    assert b"rejected ***" in connection.get("/version", {}, NEVER).body
+    assert server.seen[-1].headers["authorization"] == f"Bearer {SECRET}"
+
+
+def test_invalid_rotated_token_is_in_no_traceback(configure, tmp_path):
+    (tmp_path / "token").write_text("first")
+    connection = connect(configure({"tokenFile": "token"}))
+    (tmp_path / "token").write_text(f"{SECRET}\n{SECRET}")
+
+    with pytest.raises(ClusterError, match="invalid character") as caught:
+        connection.get("/version", {}, NEVER)
+    assert SECRET not in "".join(traceback.format_exception(caught.value))
 
 
 def test_tls_error_does_not_leak_token(configure, fails):
