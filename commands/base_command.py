@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 import os
-import sys
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, Final
@@ -100,13 +99,7 @@ class KubectlStyleCommand(TyperCommand):
         with guard_outputs(self.params, ctx.params):
             if "namespace" in ctx.params:
                 ctx.params["namespace"] = ctx.params["namespace"] or context_namespace(ctx.params)
-            # The client of an MCP server owns the terminal.
-            if ctx.params.get("quiet") or self.name == "mcp" or not sys.stderr.isatty():
-                return super().invoke(ctx)
-            from .status_line import status_line
-
-            with status_line():
-                return super().invoke(ctx)
+            return super().invoke(ctx)
 
     def normalize_args(self, ctx: Context, args: Sequence[str]) -> list[str]:
         """Rewrite kubectl-style options for the parser."""

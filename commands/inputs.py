@@ -34,6 +34,7 @@ from kschedctl.sources.namespacing import explicit_namespace
 from .asked_options import with_asked_options
 from .messages import print_stderr
 from .options import CLUSTER_VARIABLE, ClusterOptions, SchedulerOptions
+from .progress import reading_progress
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.framework.timings import Timings
@@ -240,7 +241,8 @@ def _load_objects(
     if missing := next((path for path in paths if _is_missing_snapshot(path)), None):
         hint = f"To save the current cluster there, run: kschedctl snapshot take -o {quote(missing)}"
         raise InputError("no such file or directory", place=Place(file=missing), hint=hint)
-    file_objects = load(paths, stdin=sys.stdin.buffer, observer=observer) if paths else None
+    with reading_progress(paths, observer):
+        file_objects = load(paths, stdin=sys.stdin.buffer, observer=observer) if paths else None
     if file_objects is not None and not is_live:
         return file_objects, paths, None
     supplied_kinds = frozenset(map(type, file_objects.objects)) if file_objects is not None else frozenset()

@@ -173,6 +173,7 @@ class StderrObserver:
     """An observer that prints to stderr."""
 
     def __init__(self, options: ReportOptions) -> None:
+        self.options = options
         self._prints_notes = options.verbose and not options.quiet
         self._printed_warnings: set[str] = set()
 

@@ -6,7 +6,7 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 
 _MAX_BARS: Final = 4
 _SECONDS_OF_SILENCE: Final = 30
+_MIN_SLOW_BYTES: Final = 16 * 2**20
+"""A smaller file is read too quickly to be worth the import of rich."""
+_USUAL_GZIP_RATIO: Final = 16
 
 
 @contextmanager
@@ -33,6 +36,25 @@ def progress_observer(options: ReportOptions) -> Iterator[Observer]:
             yield StderrObserver(options)
         else:
             yield _ProgressBars(options, stack) if sys.stderr.isatty() else _ProgressLines(options, stack)
+
+
+@contextmanager
+def reading_progress(paths: Sequence[str], observer: Observer) -> Iterator[None]:
+    """Show a bar on a terminal while large files are read.
+
+    It ends with the block, so that it covers neither a report nor the prompt of a credential plugin.
+    """
+    with ExitStack() as stack:
+        if isinstance(observer, StderrObserver) and not observer.options.quiet and sys.stderr.isatty():
+            has_bars = isinstance(observer, _ProgressBars) and observer.has_started
+            if not has_bars and any(map(_is_large_file, paths)):
+                _ProgressBars(observer.options, stack).progress("Reading the cluster", 0, None)
+        yield
+
+
+def _is_large_file(path: str) -> bool:
+    ratio = _USUAL_GZIP_RATIO if path.endswith("gz") else 1
+    return os.path.isfile(path) and os.path.getsize(path) * ratio >= _MIN_SLOW_BYTES
 
 
 class _ProgressLines(StderrObserver):
@@ -74,6 +96,11 @@ class _ProgressBars(StderrObserver):
         self._process_id = os.getpid()
         self._task_id_by_label: dict[str, TaskID] = {}
         self._shown_tasks: list[TaskID] = []
+
+    @property
+    def has_started(self) -> bool:
+        """Whether the display is on the terminal."""
+        return bool(self._task_id_by_label)
 
     @cached_property
     def _progress_bars(self) -> Progress:

@@ -9,16 +9,14 @@ import sys
 import pytest
 import typer
 
-from commands import mcp_results, status_line, streams
+from commands import mcp_results, streams
 from commands.errors import run_guarded
 from commands.exporter import parse_address
 from commands.options import ReportOptions
 from commands.output import display_options, observer_for
-from commands.progress import progress_observer
+from commands.progress import progress_observer, reading_progress
 from kschedctl.errors import InputError, InputErrors, UsageError
 from kschedctl.operations.shared.early_verdict import announce_verdict
-
-ERASE = "\r\x1b[K"
 
 
 class Terminal(io.StringIO):
@@ -26,24 +24,28 @@ class Terminal(io.StringIO):
         return True
 
 
-def test_status_line_appears_after_a_silent_second_and_is_erased_by_output(monkeypatch, tmp_path):
-    now = 100
-    timers = []
+@pytest.mark.parametrize(
+    ("stream", "quiet", "name", "mebibytes", "is_shown"),
+    [
+        (Terminal, False, "cluster.json", 16, True),
+        (Terminal, False, "cluster.json.gz", 1, True),
+        (Terminal, False, "cluster.json", 1, False),
+        (Terminal, True, "cluster.json", 16, False),
+        (io.StringIO, False, "cluster.json", 16, False),
+    ],
+)
+def test_reading_a_large_file_is_shown_on_a_terminal(monkeypatch, tmp_path, stream, quiet, name, mebibytes, is_shown):
+    screen = stream()
     monkeypatch.setenv("TERM", "xterm")
-    monkeypatch.setattr(status_line, "monotonic", lambda: now)
-    handler = signal.getsignal(signal.SIGVTALRM)
-    with (tmp_path / "screen").open("w") as screen, monkeypatch.context() as patch:
-        patch.setattr(signal, "setitimer", lambda _, seconds, *interval: timers.append(bool(seconds)))
-        patch.setattr(sys, "stderr", screen)
-        patch.setattr(sys, "stdout", Terminal())
-        with status_line.status_line():
-            for now, stream in [(100.9, None), (101, screen), (101.1, sys.stdout), (102, None), (103, None)]:  # noqa: B007
-                signal.getsignal(signal.SIGVTALRM)()
-                if stream:
-                    stream.write("")
-        assert "write" not in vars(sys.stdout)
-    assert (tmp_path / "screen").read_bytes().decode().split(ERASE) == ["", "Working (1s)", "", "Working (3s)", ""]
-    assert (timers, signal.getsignal(signal.SIGVTALRM)) == ([True, False], handler)
+    monkeypatch.setattr(sys, "stderr", screen)
+    with (tmp_path / name).open("wb") as file:
+        file.truncate(mebibytes * 2**20)
+
+    with reading_progress(["-", str(tmp_path / name)], observer_for(ReportOptions(quiet=quiet))):
+        pass
+
+    assert ("Reading the cluster" in screen.getvalue()) == is_shown
+    assert sys.stderr is screen  # the display has ended, so a credential plugin can prompt
 
 
 @pytest.mark.parametrize(
