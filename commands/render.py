@@ -11,6 +11,7 @@ from typing import Annotated, Any
 import typer
 
 from kschedctl.errors import Place, UsageError
+from kschedctl.sources.files.encoding import decode_text
 
 from .base_command import HELP_SETTINGS, KubectlStyleCommand
 from .durations import DEFAULT_RENDER_TIMEOUT, RENDER_TIMEOUT_VARIABLE, parse_timeout
@@ -37,7 +38,7 @@ def _expand_argument(argument: str, open_files: tuple[str, ...] = ()) -> list[st
     if not argument.startswith("@") or argument in open_files:
         return [argument]
     try:
-        words = shlex.split(Path(argument[1:]).read_text("utf-8-sig"))
+        words = shlex.split(decode_text(Path(argument[1:]).read_bytes()).replace("\r\n", "\n"))
     except (OSError, ValueError) as error:
         raise UsageError(
             f"cannot read arguments: {getattr(error, 'strerror', error)}",

@@ -15,6 +15,7 @@ from time import sleep
 from typing import TYPE_CHECKING, Final
 
 from kschedctl.errors import UsageError
+from kschedctl.sources.files.compression import is_gzip
 
 from .messages import print_stderr
 from .output_files import OUTPUT_OPTIONS, path_arguments
@@ -27,7 +28,6 @@ _POLL_SECONDS: Final = 0.25
 _MAX_WAIT_SECONDS: Final = 5
 _MAX_RENDER_SECONDS: Final = 120
 _RENDERERS: Final = frozenset({"helm", "helmfile", "kustomize", "kubectl", "flux", "argocd", "jsonnet", "ytt"})
-_GZIP_MAGIC: Final = b"\x1f\x8b"
 _ENCODING_BYTES: Final = b"\x00\xff\xfe\xef\xbb\xbf"
 """Byte order marks, and the padding of ASCII in UTF-16."""
 _HINT: Final = "To check the manifests, add -f -. To ignore stdin, add </dev/null."
@@ -65,7 +65,7 @@ def starts_manifests(content: bytes) -> bool:
     text = _without_comments(content)
     starts_with_key = re.match(rb"""[-\[{\s]*+["']?\w+["']? *:""", text)
     has_type = re.search(rb"""\b(apiVersion|kind)["']? *:""", text)
-    return content.startswith(_GZIP_MAGIC) or bool(starts_with_key and has_type)
+    return is_gzip(content) or bool(starts_with_key and has_type)
 
 
 def _without_comments(content: bytes) -> bytes:

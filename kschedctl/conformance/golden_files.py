@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import gzip
 import io
 import os
-import zlib
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import BinaryIO, Final
@@ -14,7 +12,7 @@ from msgspec import Struct
 
 from kschedctl.conformance.scenario import GoldenCase, parse_cases, read_cases
 from kschedctl.errors import InputError, Place, UsageError
-from kschedctl.sources.files.content import STDIN
+from kschedctl.sources.files.content import STDIN, Input
 
 BUNDLED_GOLDEN_DIR: Final = Path(__file__).parent / "golden"
 """The golden cases of kube-scheduler that come with the program."""
@@ -22,7 +20,6 @@ BUNDLED_KARPENTER_CASES: Final = Path(__file__).parent / "karpenter.jsonl.gz"
 BUNDLED_KUEUE_CASES: Final = Path(__file__).parent / "kueue.jsonl.gz"
 
 _SUFFIXES: Final = (".jsonl.gz", ".jsonl")
-_GZIP_MAGIC: Final = b"\x1f\x8b"
 
 
 class GoldenFile(Struct, frozen=True):
@@ -47,7 +44,7 @@ class GoldenFile(Struct, frozen=True):
             return read_cases(self.path)
         if stdin is None:
             raise UsageError(f"cannot read {STDIN}: standard input is not available")
-        return _cases_from_stream(stdin)
+        return parse_cases(io.BytesIO(Input("stdin", stdin).read()), "stdin")
 
 
 def golden_files(paths: Sequence[str]) -> list[GoldenFile]:
@@ -79,18 +76,3 @@ def _expand_path(path: str) -> list[GoldenFile]:
 
 def _file_stem(name: str) -> str:
     return next((name.removesuffix(suffix) for suffix in _SUFFIXES if name.endswith(suffix)), name)
-
-
-def _cases_from_stream(stream: BinaryIO) -> Iterator[GoldenCase]:
-    try:
-        yield from parse_cases(_decompressed(stream), "stdin")
-    except (EOFError, gzip.BadGzipFile, zlib.error) as error:
-        raise InputError("the gzip data is truncated or corrupt", place=Place(file="stdin")) from error
-
-
-def _decompressed(stream: BinaryIO) -> BinaryIO:
-    """Wrap the stream in a streaming decompressor if it is gzipped."""
-    buffered_stream = io.BufferedReader(stream)  # type: ignore[type-var]
-    if buffered_stream.peek(2)[:2] == _GZIP_MAGIC:
-        return gzip.open(buffered_stream)  # type: ignore[return-value]
-    return buffered_stream

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import gzip
 import json
 import re
 import shutil
-import zlib
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
@@ -23,6 +21,7 @@ from kschedctl.gitops.programs import Programs
 from kschedctl.gitops.removed_versions import MAX_ARCHIVE_BYTES, without_removed_versions
 from kschedctl.gitops.repository_files import digest, input_files, read_text
 from kschedctl.products.sync_errors import SyncErrorCode
+from kschedctl.sources.files.compression import GzipError, gunzip
 
 _STABLE_KINDS: Final = {
     "v1": "ConfigMap LimitRange Namespace PersistentVolumeClaim Pod ResourceQuota Secret Service ServiceAccount",
@@ -158,11 +157,10 @@ def _file_may_mention(path: Path, words: Sequence[bytes]) -> bool:
     if path.suffix != ".tgz":
         return any(word in path.read_bytes() for word in words)
     try:
-        with gzip.open(path) as archive:
-            content = archive.read(MAX_ARCHIVE_BYTES)
-    except (OSError, EOFError, zlib.error):
+        content = gunzip(path.read_bytes(), MAX_ARCHIVE_BYTES)
+    except (OSError, GzipError):
         return True
-    return len(content) == MAX_ARCHIVE_BYTES or any(word in content for word in (*words, b".tgz"))
+    return any(word in content for word in (*words, b".tgz"))
 
 
 def _with_defaults(programs: Programs, chart: Path, defaults: Object | None) -> Path:

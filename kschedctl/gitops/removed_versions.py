@@ -9,12 +9,12 @@ import gzip
 import re
 import shutil
 import tarfile
-import zlib
 from io import BytesIO
 from pathlib import Path
 from typing import Final
 
 from kschedctl.gitops.programs import Programs
+from kschedctl.sources.files.compression import GzipError, UnpackLimitError, gunzip
 
 MAX_ARCHIVE_BYTES: Final = 16 * 1024 * 1024
 """How much of a packaged subchart is unpacked."""
@@ -59,17 +59,19 @@ def _edited(name: str, content: bytes, budget: _Budget, depth: int = 0) -> bytes
         return content
     try:
         return _edited_archive(content, budget, depth + 1)
-    except (OSError, EOFError, zlib.error, tarfile.TarError):
+    except UnpackLimitError:
+        budget.byte_count = 0
+        return content
+    except (OSError, GzipError, tarfile.TarError):
         return content
 
 
 def _edited_archive(content: bytes, budget: _Budget, depth: int) -> bytes:
     """Repack an archive in memory, so that its names never become paths."""
-    with gzip.open(BytesIO(content)) as compressed:
-        unpacked = compressed.read(budget.byte_count)
+    unpacked = gunzip(content, budget.byte_count)
     budget.byte_count -= len(unpacked)
     may_have_tests = _REMOVED_VERSION_TEST.search(unpacked) or _ARCHIVE_SUFFIX.encode() in unpacked
-    if not (budget.byte_count and may_have_tests):
+    if not may_have_tests:
         return content
     repacked = BytesIO()
     with tarfile.open(fileobj=BytesIO(unpacked), mode="r:") as old, tarfile.open(fileobj=repacked, mode="w") as new:

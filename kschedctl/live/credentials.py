@@ -16,6 +16,7 @@ from kschedctl.live.exec_plugin import ExecStatus
 from kschedctl.live.kubeconfig_file import AuthProviderEntry, ExecEntry, UserEntry
 from kschedctl.live.masking import SecretMask
 from kschedctl.live.transport import read_field
+from kschedctl.sources.files.encoding import decode_text
 
 _ISSUER_CA: Final = "idp-certificate-authority"
 
@@ -79,7 +80,7 @@ class Credentials:
             if self._token:
                 return
             raise
-        self._token = token_bytes.decode("utf-8-sig", "replace").strip() or self._token
+        self._token = decode_text(token_bytes, "replace").strip() or self._token
         if not self._token:
             raise ClusterError(f"tokenFile {self._user.token_file} is empty", hint="log in again")
 
@@ -100,19 +101,6 @@ def impersonation_headers(user: UserEntry) -> list[tuple[str, str]]:
     return [(name, value.encode().decode("latin-1")) for name, value in headers]
 
 
-def configure_client(configuration: Any, cluster: dict[str, Any], user: dict[str, Any]) -> None:
-    """Fill a `kubernetes.client.Configuration` from kubeconfig entries."""
-    import kubernetes
-
-    kubernetes_library: Any = kubernetes
-    kubeconfig_data = {
-        "contexts": [{"name": "only", "context": {"cluster": "only", "user": "only"}}],
-        "clusters": [{"name": "only", "cluster": cluster}],
-        "users": [{"name": "only", "user": user}],
-    }
-    kubernetes_library.config.load_kube_config_from_dict(kubeconfig_data, "only", configuration, persist_config=False)
-
-
 def _provider_token(provider: AuthProviderEntry, secret_mask: SecretMask) -> str:
     """Get a legacy auth provider's token from the Kubernetes client, without writing to the kubeconfig."""
     import kubernetes
@@ -123,8 +111,13 @@ def _provider_token(provider: AuthProviderEntry, secret_mask: SecretMask) -> str
     configuration = kubernetes_library.client.Configuration()
     if provider.name == "oidc":
         provider = AuthProviderEntry(provider.name, provider.config | {f"{_ISSUER_CA}-data": _issuer_ca(provider)})
+    kubeconfig = {
+        "contexts": [{"name": "only", "context": {"cluster": "only", "user": "only"}}],
+        "clusters": [{"name": "only", "cluster": {}}],
+        "users": [{"name": "only", "user": {"auth-provider": msgspec.to_builtins(provider)}}],
+    }
     try:
-        configure_client(configuration, {}, {"auth-provider": msgspec.to_builtins(provider)})
+        kubernetes_library.config.load_kube_config_from_dict(kubeconfig, "only", configuration, persist_config=False)
     except Exception as error:  # providers let the exceptions of their HTTP and OAuth libraries escape
         reason = f"failed: {secret_mask.apply_to_log(str(error))}"
     else:

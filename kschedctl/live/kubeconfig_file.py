@@ -9,11 +9,12 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-import yaml
 from msgspec import Struct, field
 
 from kschedctl.errors import ClusterError, Place
+from kschedctl.sources.files.encoding import decode_text
 from kschedctl.sources.files.overwrite_guard import check_input
+from kschedctl.sources.parsing.yaml import InvalidYamlError, read_data
 
 
 class _Extension(Struct):
@@ -104,16 +105,16 @@ class KubeconfigFile(Struct, rename="kebab"):
 def read_kubeconfig(path: str) -> KubeconfigFile:
     """Read a UTF-8 or UTF-16 kubeconfig and resolve its relative paths against its own directory."""
     try:
-        config = msgspec.convert(_parse_json_or_yaml(_read_file(path)) or {}, KubeconfigFile)
+        data = _parse_json_or_yaml(decode_text(_read_file(path)))
+        config = msgspec.convert(_without_nulls(data) or {}, KubeconfigFile)
     except OSError as error:
         raise _invalid_kubeconfig_error(path, f"cannot read it: {error.strerror}") from None
     except msgspec.ValidationError as error:
         raise _invalid_kubeconfig_error(path, str(error).replace("- at `$.", "at `")) from None
-    except (yaml.YAMLError, ValueError, LookupError, RecursionError) as error:
-        problem_mark = getattr(error, "problem_mark", None)
-        raise _invalid_kubeconfig_error(
-            path, "not valid YAML or JSON", problem_mark.line + 1 if problem_mark else None
-        ) from None
+    except InvalidYamlError as error:
+        raise _invalid_kubeconfig_error(path, "not valid YAML or JSON", error.line) from None
+    except (ValueError, RecursionError):
+        raise _invalid_kubeconfig_error(path, "not valid YAML or JSON") from None
     for section in ("clusters", "users", "contexts"):
         seen_names = set()
         for named_entry in getattr(config, section):
@@ -158,22 +159,17 @@ def _resolve_paths(named_entry: _Named, directory: str) -> None:
         user.exec.command = resolve_path(user.exec.command)
 
 
-def _without_nulls(mapping: dict[Any, Any]) -> dict[Any, Any]:
-    return {key: value for key, value in mapping.items() if value is not None}
+def _without_nulls(data: Any) -> Any:
+    """For client-go, a field that is null is unset."""
+    if isinstance(data, dict):
+        return {key: _without_nulls(value) for key, value in data.items() if value is not None}
+    if isinstance(data, list):
+        return [_without_nulls(item) for item in data]
+    return data
 
 
-class _Loader(yaml.SafeLoader):
-    """Reads YAML as client-go does: null means unset, and timestamps stay strings."""
-
-    def construct_mapping(self, node: Any, deep: bool = False) -> dict[Any, Any]:
-        return _without_nulls(super().construct_mapping(node, deep))
-
-
-_Loader.add_constructor("tag:yaml.org,2002:timestamp", lambda loader, node: node.value)
-
-
-def _parse_json_or_yaml(content: bytes) -> Any:
+def _parse_json_or_yaml(text: str) -> Any:
     try:
-        return json.loads(content, object_hook=_without_nulls)  # PyYAML rejects JSON indented with tabs
+        return json.loads(text)  # YAML has no surrogate pairs, and restricts tabs
     except ValueError:
-        return next(yaml.load_all(content, _Loader), None)
+        return next(read_data(text.encode()), None)

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import gzip
 import re
 import tarfile
-import zlib
 from collections.abc import Iterator, Mapping
 from io import BytesIO
 from typing import Any, Final
@@ -13,6 +11,7 @@ from typing import Any, Final
 from kschedctl.errors import InputError, Place
 from kschedctl.gitops.documents import Object, get, merged
 from kschedctl.gitops.yaml_limits import YamlLimitError, check_limits
+from kschedctl.sources.files.compression import GzipError, UnpackLimitError, gunzip
 from kschedctl.sources.parsing.yaml import read_yaml
 
 _MAX_BYTES: Final = 100 * 1024 * 1024
@@ -21,10 +20,6 @@ _MAX_NESTED_ARCHIVES: Final = 5
 
 ChartFiles = Mapping[str, bytes]
 """The content by path in the chart. Packaged subcharts are directories like any other."""
-
-
-class _TooLargeError(Exception):
-    """A package exceeds the limit."""
 
 
 def unpack(package: bytes, name: str) -> ChartFiles:
@@ -36,15 +31,15 @@ def unpack(package: bytes, name: str) -> ChartFiles:
     files: dict[str, bytes] = {}
     size = 0
     try:
-        for path, content in _members(package, "", depth=0):
+        for path, content in _members(package, "", _MAX_BYTES, depth=0):
             if (size := size + len(content)) > _MAX_BYTES:
-                raise _TooLargeError
+                raise UnpackLimitError
             files[path] = content
-    except _TooLargeError:
+    except UnpackLimitError:
         problem = f"it unpacks to more than {_MAX_BYTES // 2**20} MiB, which is Helm's limit"
         hint = "List the files that the templates do not read in .helmignore."
         raise InputError(f"cannot unpack this chart: {problem}", place=Place(name), hint=hint) from None
-    except (OSError, EOFError, zlib.error, tarfile.TarError):
+    except (OSError, GzipError, tarfile.TarError):
         files = {}
     if "Chart.yaml" not in files:
         problem = "its archive, or that of a subchart, is damaged or incomplete"
@@ -53,11 +48,9 @@ def unpack(package: bytes, name: str) -> ChartFiles:
     return files
 
 
-def _members(package: bytes, directory: str, depth: int) -> Iterator[tuple[str, bytes]]:
-    with gzip.open(BytesIO(package)) as compressed:
-        unpacked = compressed.read(_MAX_BYTES + 1)
-    if len(unpacked) > _MAX_BYTES:
-        raise _TooLargeError
+def _members(package: bytes, directory: str, max_bytes: int, depth: int) -> Iterator[tuple[str, bytes]]:
+    """An archive stays in memory while those in it are read, so they share `max_bytes`."""
+    unpacked = gunzip(package, max_bytes)
     if depth > _MAX_NESTED_ARCHIVES:
         raise tarfile.ReadError
     with tarfile.open(fileobj=BytesIO(unpacked), mode="r:") as archive:
@@ -65,7 +58,9 @@ def _members(package: bytes, directory: str, depth: int) -> Iterator[tuple[str, 
             if member.isfile() and not member.issparse() and (file := archive.extractfile(member)):
                 path = directory + member.name.partition("/")[2]
                 if re.fullmatch(r"(charts/[^/]+/)*charts/[^/]+\.tgz", path):
-                    yield from _members(file.read(), f"{path.removesuffix('.tgz')}/", depth + 1)
+                    yield from _members(
+                        file.read(), f"{path.removesuffix('.tgz')}/", max_bytes - len(unpacked), depth + 1
+                    )
                 else:
                     yield path, file.read()
 

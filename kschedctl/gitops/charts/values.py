@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import json
 import re
 import shlex
@@ -21,6 +20,7 @@ from kschedctl.gitops.charts.options import HelmOptions
 from kschedctl.gitops.charts.package import read_mapping
 from kschedctl.gitops.documents import Object, merged, split_documents
 from kschedctl.sources.files.content import Input
+from kschedctl.sources.files.encoding import decode_text
 from kschedctl.sources.parsing.line_map import FieldPath
 from kschedctl.sources.parsing.yaml_line_numbers import yaml_line_map
 
@@ -43,8 +43,7 @@ class ValuesFile(Struct, frozen=True, dict=True):
     @cached_property
     def text(self) -> str:
         """Its content, in any encoding that Helm accepts."""
-        is_utf_16 = self.content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return self.content.decode("utf-16" if is_utf_16 else "utf-8-sig", "replace")
+        return decode_text(self.content, "replace")
 
     @cached_property
     def _parts(self) -> list[str]:

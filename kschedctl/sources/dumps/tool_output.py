@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from kschedctl.errors import InputError
-from kschedctl.sources.files.content import Input, text_start
+from kschedctl.sources.files.content import Input
 from kschedctl.sources.snapshots.completeness import collection_error_note, truncated_dump_note
 from kschedctl.sources.snapshots.snapshot import Note
 
@@ -64,8 +64,7 @@ def clean_tool_output(source: Input, *, is_cluster: bool) -> CleanedOutput | Non
     Raises:
         InputError: The input is output meant for people, such as a table.
     """
-    content = source.read()
-    original_content = bytes(content[text_start(content) :])
+    original_content = bytes(source.read())
     cleaned_output = CleanedOutput(_COLOR.sub(b"", original_content))
     _remove_logs(cleaned_output, source)
     _remove_release_text(cleaned_output, source)

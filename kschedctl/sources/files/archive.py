@@ -1,16 +1,14 @@
-"""Read selected members of a tar archive in one pass, without writing anything to disk."""
+"""Read selected members of a tar archive without writing anything to disk."""
 
 from __future__ import annotations
 
-import io
-import mmap
 import posixpath
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from importlib import import_module
 from typing import IO, Final, cast
 
 from kschedctl.errors import InputError
+from kschedctl.sources.files.compression import MAX_UNMEASURED_BYTES, open_unpacked
 from kschedctl.sources.files.content import Buffer, Input, max_unpacked_size
 
 MAX_MEMBERS: Final = 1_000_000
@@ -20,7 +18,6 @@ SCAN_FACTOR: Final = 4
 _MAX_PATH_LENGTH: Final = 4096
 _BLOCK_BYTES: Final = 512
 _CHUNK_BYTES: Final = 2**20
-_DECOMPRESSORS: Final = {b"\x1f\x8b": "gzip", b"BZh": "bz2", b"\xfd7zXZ": "lzma"}
 EXTRACT_HINT: Final = "Extract the archive (tar -xf FILE) and pass the directory."
 
 
@@ -35,20 +32,53 @@ def is_archive(source: Input) -> bool:
     return header[257:262] == b"ustar" and b"\0" in header
 
 
-def read_members(source: Input, is_wanted: Callable[[str], bool]) -> tuple[dict[str, bytes | None], int]:
-    """Return the content of the wanted members by path, and the number of others. Links and special files map to None.
+def member_names(source: Input, archive_bytes: Buffer) -> Iterator[str]:
+    """Yield the name of each member, and unpack no further than the caller reads.
 
     Raises:
         InputError: The archive is damaged, truncated or too large.
     """
     import tarfile
 
-    archive_bytes = source.raw()
-    max_kept_bytes = max_unpacked_size(len(archive_bytes))
-    members: dict[str, bytes | None] = {}
-    kept_bytes = other_files = 0
     with _decompressed(source, archive_bytes) as stream:
-        reader = _ForwardReader(source, stream, SCAN_FACTOR * max_kept_bytes)
+        reader = _ForwardReader(source, stream, SCAN_FACTOR * max_unpacked_size(len(archive_bytes)))
+        with tarfile.open(fileobj=cast(IO[bytes], reader), mode="r:") as archive:
+            for member in archive:
+                yield member.name
+
+
+def read_members(source: Input, is_wanted: Callable[[str], bool]) -> tuple[dict[str, bytes | None], int]:
+    """Return the content of the wanted members by path, and the number of others. Links and special files map to None.
+
+    Raises:
+        InputError: The archive is damaged, truncated or too large.
+    """
+    members: dict[str, bytes | None] = {}
+    try:
+        other_files, size = _add_members(members, source, is_wanted, MAX_UNMEASURED_BYTES)
+        if size > MAX_UNMEASURED_BYTES:
+            _add_members(members, source, is_wanted, size)
+    except InputError:
+        members.clear()  # the traceback of a collected error would keep them
+        raise
+    return members, other_files
+
+
+def _add_members(
+    members: dict[str, bytes | None], source: Input, is_wanted: Callable[[str], bool], max_read_bytes: int
+) -> tuple[int, int]:
+    """Check the whole archive, but add members only up to a total size.
+
+    Returns:
+        The number of unwanted files, and the size of all wanted ones.
+    """
+    import tarfile
+
+    archive_bytes = source.raw()
+    max_wanted_bytes = max_unpacked_size(len(archive_bytes))
+    wanted_bytes = other_files = 0
+    with _decompressed(source, archive_bytes) as stream:
+        reader = _ForwardReader(source, stream, SCAN_FACTOR * max_wanted_bytes)
         with tarfile.open(fileobj=cast(IO[bytes], reader), mode="r:") as archive:
             for entry_count, member in enumerate(archive, start=1):
                 if entry_count > MAX_MEMBERS:
@@ -59,22 +89,22 @@ def read_members(source: Input, is_wanted: Callable[[str], bool]) -> tuple[dict[
                 if member.isdir() or not is_wanted(member_path):
                     other_files += not member.isdir()
                     continue
-                kept_bytes += member.size
-                if kept_bytes > max_kept_bytes:
-                    message = f"archive holds more than {max_kept_bytes // 2**20} MiB of YAML and JSON"
+                wanted_bytes += member.size
+                if wanted_bytes > max_wanted_bytes:
+                    message = f"archive holds more than {max_wanted_bytes // 2**20} MiB of YAML and JSON"
                     raise source.error(message, hint=EXTRACT_HINT)
+                if wanted_bytes > max_read_bytes:
+                    continue
                 is_regular_file = member.isreg() and not member.issparse()
                 members[member_path] = b"".join(reader.chunks(member.size)) if is_regular_file else None
         reader.check_end()
-    return members, other_files
+    return other_files, wanted_bytes
 
 
 @contextmanager
 def _decompressed(source: Input, archive_bytes: Buffer) -> Iterator[IO[bytes]]:
-    stream = cast(IO[bytes], archive_bytes if isinstance(archive_bytes, mmap.mmap) else io.BytesIO(archive_bytes))
-    module = next((name for magic, name in _DECOMPRESSORS.items() if archive_bytes[: len(magic)] == magic), None)
     try:
-        yield import_module(module).open(stream) if module else stream
+        yield open_unpacked(archive_bytes)
     except InputError:
         raise
     except Exception as error:  # tarfile and the three decompressors share no narrower base class

@@ -1,23 +1,23 @@
-"""Read the bytes of a file or stream, decoding gzip and UTF-16."""
+"""Read the bytes of a file or stream, unpacked and in UTF-8."""
 
 from __future__ import annotations
 
-import codecs
 import gc
 import io
 import mmap
 import os
 import stat
-import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import BinaryIO
 
 from kschedctl.errors import InputError, Place, UsageError, printable_path
 from kschedctl.sources.files.checkout_links import check_links
+from kschedctl.sources.files.compression import GzipError, UnpackLimitError, gunzip, is_gzip
+from kschedctl.sources.files.encoding import decode_text, has_byte_order_mark
 from kschedctl.sources.files.overwrite_guard import check_input
 
-Buffer = bytes | bytearray | mmap.mmap
+Buffer = bytes | mmap.mmap
 
 STDIN = "-"
 """The path that means standard input."""
@@ -36,9 +36,6 @@ SMALL_UNPACKED_BYTES = 64 * 2**20
 MAX_GZIP_RATIO = 100
 """The highest compression ratio accepted above `SMALL_UNPACKED_BYTES`. Clusters compress 10 to 30 times."""
 
-_GZIP_MAGIC = b"\x1f\x8b"
-_UTF16_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
-_UTF8_BOM = codecs.BOM_UTF8
 _HEAD_BYTES = 4096
 _CHUNK_BYTES = 2**20
 
@@ -86,15 +83,16 @@ class Input:
         return printable_path(self.name)
 
     def read(self, max_bytes: int = MAX_UNPACKED_BYTES) -> Buffer:
-        """Return the content. A plain file is memory-mapped, not copied.
+        """Return the content as UTF-8 without a leading byte order mark. A plain file is memory-mapped, not copied.
 
         Raises:
             InputError: the input cannot be read, or its gzip stream is corrupt or too large.
         """
         content = self.raw()
-        if content[:2] == _GZIP_MAGIC:
+        if is_gzip(content):
             content = self._gunzip(content, min(max_bytes, max_unpacked_size(len(content))))
-        content = self._utf16_to_utf8(content) if content[:2] in _UTF16_MARKS else content
+        if has_byte_order_mark(content[:4]):
+            content = self._to_utf8(content)
         if b"\r" in (head := content[:_HEAD_BYTES]) and b"\n" not in head:  # the readers count only LF
             return bytes(content).replace(b"\r\n", b"\n").replace(b"\r", b"\n")
         return content
@@ -149,31 +147,23 @@ class Input:
                 )
         return content.getvalue()
 
-    def _gunzip(self, compressed_bytes: Buffer, max_bytes: int) -> bytearray:
-        import gzip
-
-        content = bytearray()
+    def _gunzip(self, content: Buffer, max_bytes: int) -> bytes:
         try:
-            with gzip.GzipFile(fileobj=io.BytesIO(compressed_bytes)) as gzip_stream:
-                while chunk := gzip_stream.read(_CHUNK_BYTES):
-                    content += chunk
-                    if len(content) > max_bytes:
-                        raise self.error(
-                            f"unpacks to more than {max_bytes // 2**20} MiB",
-                            hint="If you trust the file, unpack it first (gunzip); plain files have no limit.",
-                        )
-        except EOFError:
-            raise self.error("the gzip data is truncated") from None
-        except (gzip.BadGzipFile, zlib.error) as error:
-            raise self.error(f"the gzip data is damaged: {error}") from None
-        return content
+            return gunzip(content, max_bytes)
+        except UnpackLimitError as error:
+            hint = "If you trust the file, unpack it first (gunzip); plain files have no limit."
+            raise self.error(str(error), hint=hint) from None
+        except GzipError as error:
+            raise self.error(str(error)) from None
 
-    def _utf16_to_utf8(self, content: Buffer) -> bytes:
-        """Convert UTF-16, which PowerShell redirection produces, to UTF-8."""
+    def _to_utf8(self, content: Buffer) -> bytes:
         try:
-            return bytes(content).decode("utf-16").encode()
+            return decode_text(bytes(content)).encode()
         except UnicodeDecodeError as error:
-            raise self.error(f"invalid UTF-16 text: {error.reason}") from None
+            if error.encoding == "utf-8":  # the error holds the text after the mark, and its parser names the line
+                return error.object
+            encoding = error.encoding.upper().removesuffix("-LE").removesuffix("-BE")
+            raise self.error(f"invalid {encoding} text: {error.reason}") from None
 
 
 def max_unpacked_size(packed_size: int) -> int:
@@ -189,11 +179,6 @@ def release_pages(content: Buffer, start: int, end: int) -> None:
     end_page_offset = end // mmap.PAGESIZE * mmap.PAGESIZE
     if first_page_offset < end_page_offset:
         content.madvise(mmap.MADV_DONTNEED, first_page_offset, end_page_offset - first_page_offset)
-
-
-def text_start(content: Buffer) -> int:
-    """Return the offset at which the text starts, skipping any byte order mark."""
-    return len(_UTF8_BOM) if content[: len(_UTF8_BOM)] == _UTF8_BOM else 0
 
 
 def is_binary(content: Buffer) -> bool:

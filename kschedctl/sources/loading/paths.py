@@ -15,6 +15,7 @@ from kschedctl.errors import InputError, UsageError, printable_path
 from kschedctl.objects.text.phrases import format_names
 from kschedctl.sources.files.archive import EXTRACT_HINT, is_archive, read_members
 from kschedctl.sources.files.checkout_links import are_links_confined, check_links
+from kschedctl.sources.files.compression import is_gzip
 from kschedctl.sources.files.content import RECURSIVE_SUFFIX, STDIN, Input, os_error_text
 from kschedctl.sources.files.overwrite_guard import check_input, replaces_files
 from kschedctl.sources.manifests.charts import is_chart
@@ -182,7 +183,7 @@ def _resolve_archive(source: Input, *, is_cluster: bool) -> ResolvedInputs:
     def open_file(path: str) -> Input:
         content = archive_members[path]
         # Nested compression would get around the size limit of the archive.
-        if content is None or content.startswith(b"\x1f\x8b"):
+        if content is None or is_gzip(content):
             raise source.error(f"{path} is a link, a special file or compressed", hint=EXTRACT_HINT)
         return Input.from_bytes(f"{source.name}:{path}", content)
 

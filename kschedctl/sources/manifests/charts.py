@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import mmap
 import os
 import re
 from collections.abc import Sequence
+from itertools import islice
 from typing import Final, Literal
 
 from msgspec import Struct
 
 from kschedctl.errors import InputError, KschedError, Place, printable_path, problems_of
 from kschedctl.objects.references import HelmOwner
-from kschedctl.sources.files.content import CHART_PREFIX, RECURSIVE_SUFFIX, RenderedManifests
+from kschedctl.sources.files.archive import member_names
+from kschedctl.sources.files.content import CHART_PREFIX, RECURSIVE_SUFFIX, Input, RenderedManifests
 
 _MAX_ARCHIVE_ENTRIES: Final = 10_000
 _VALUES_HINT: Final = "If these are the chart's values, pass them with --values. Unlike in Helm, -f takes manifests."
@@ -122,16 +125,15 @@ def _is_named_as_package(path: str) -> bool:
 
 
 def _package_problem(path: str) -> str:
-    import tarfile  # slow to import
-    import zlib
-
     try:
         if not os.path.getsize(path):
             return "the file is empty"
-        with tarfile.open(path) as archive:
-            entries = zip(range(_MAX_ARCHIVE_ENTRIES), archive, strict=False)
-            has_chart = any(re.fullmatch(r"[^/]+/Chart\.yaml", entry.name) for _, entry in entries)
-    except (EOFError, zlib.error, tarfile.TarError, OSError) as error:
-        reason = error.strerror if isinstance(error, OSError) else None
-        return f"it cannot be read: {reason}" if reason else "the file is not an archive, or is incomplete"
+        with open(path, "rb") as file:
+            content = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+        names = islice(member_names(Input(path), content), _MAX_ARCHIVE_ENTRIES)
+        has_chart = any(re.fullmatch(r"[^/]+/Chart\.yaml", name) for name in names)
+    except OSError as error:
+        return f"it cannot be read: {error.strerror}"
+    except InputError:
+        return "the file is not an archive, or is incomplete"
     return "" if has_chart else "the archive has no Chart.yaml in its top directory"

@@ -12,12 +12,12 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from kschedctl.sources.files.content import Buffer, find_utf8_error, text_start
+from kschedctl.sources.files.content import Buffer, find_utf8_error
 from kschedctl.sources.parsing.untyped_data import is_too_deep
 
 _TRAILING = re.compile(r"trailing characters \(byte (\d+)\)")
 _POSITION = re.compile(r"^(?:JSON is malformed: )?(.*?)(?: \(byte (\d+)\))?$")
-_START = re.compile(rb"(?:\xef\xbb\xbf)?\s*[{\[]")
+_START = re.compile(rb"\s*[{\[]")
 _SPACE = re.compile(rb"\s*")
 _ITEMS = re.compile(rb'"items"\s*:\s*\[')
 _GAP = re.compile(rb"[\s,]*")
@@ -96,7 +96,7 @@ def read_json(content: Buffer) -> Iterator[tuple[JsonText, ListEnvelope | None]]
     Raises:
         JsonProblem: The JSON is invalid.
     """
-    start_offset = _skip_space(content, text_start(content))
+    start_offset = _skip_space(content, 0)
     while start_offset < len(content):
         try:
             end_offset, envelope = _first_document(memoryview(content)[start_offset:])

@@ -37,7 +37,7 @@ def read_rows(source: Input, required_columns: Sequence[str]) -> Iterator[tuple[
     if is_binary(content):
         raise source.error("not a text file", hint='Save the sheet as "CSV UTF-8".')
     # Valid cells are ASCII, so a legacy code page matters only in title rows, which are skipped.
-    csv_text = bytes(content).decode("utf-8-sig", "replace")
+    csv_text = bytes(content).decode(errors="replace")
     if not csv_text.strip():
         return
     for delimiter in _DELIMITERS:
@@ -60,7 +60,7 @@ def _split_rows(csv_text: str, delimiter: str, file: str) -> Iterator[tuple[list
     reader = csv.reader(StringIO(csv_text, newline=""), delimiter=delimiter, skipinitialspace=True)
     try:
         for row in reader:
-            cells = [cell.strip().lstrip("\ufeff") for cell in row]
+            cells = [cell.strip().lstrip("\ufeff") for cell in row]  # each appended export may have a mark
             if any(cells) and not cells[0].startswith("# "):  # a comment, unlike #N/A
                 yield cells, Place(file=file, line=reader.line_num)
     except csv.Error as error:

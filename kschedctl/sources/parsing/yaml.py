@@ -22,15 +22,26 @@ from kschedctl.sources.parsing.yaml_builder import (
     YamlProblem,
 )
 
+OPTIONAL_MARK = rb"(?:\xef\xbb\xbf)?"
+"""Matches the byte order mark that `cat` or `>>` leaves in the middle of a file. `Input` removes only the first."""
+
 # A comment also ends at YAML's other line breaks: CR, NEL, LS and PS.
 _COMMENT = rb"(?:#(?:[^\r\n\xc2\xe2]++|\xc2(?!\x85)|\xe2(?!\x80[\xa8\xa9]))*+)?"
 # The dashes come before the test for the start of a line, because searching for a literal is much faster.
 _SEPARATOR = re.compile(rb"---(?<![^\n]---)[ \t]*%b\r?(?:\n|\Z)" % _COMMENT)
 # Possessive quantifiers avoid backtracking state, which would cost many bytes per line.
-_BLANK = re.compile(rb"(?:\xef\xbb\xbf)?(?:[ \t]*+%b\r?(?:\n|\Z))*+" % _COMMENT)
-_OUTPUT_START = re.compile(rb"^(?=(?:\xef\xbb\xbf)?(?:apiVersion:|\{))", re.MULTILINE)
+_BLANK = re.compile(rb"%b(?:[ \t]*+%b\r?(?:\n|\Z))*+" % (OPTIONAL_MARK, _COMMENT))
+_OUTPUT_START = re.compile(rb"^(?=%b(?:apiVersion:|\{))" % OPTIONAL_MARK, re.MULTILINE)
 _DIRECTIVE = re.compile(rb"^%", re.MULTILINE)
 _TAB_INDENT = re.compile(rb"[ ]*\t")
+
+
+class InvalidYamlError(YAMLError):
+    """A document cannot be read. The message may quote it."""
+
+    def __init__(self, problem: YamlProblem) -> None:
+        super().__init__(f"line {problem.line}: {problem.message}")
+        self.line = problem.line
 
 
 def read_yaml(yaml_bytes: bytes) -> Iterator[YamlDocument]:
@@ -42,6 +53,18 @@ def read_yaml(yaml_bytes: bytes) -> Iterator[YamlDocument]:
     scalar_caches = ScalarCaches()
     for start_offset, end_offset, first_line in split_parts(yaml_bytes):
         yield from read_part(yaml_bytes[start_offset:end_offset], first_line, scalar_caches)
+
+
+def read_data(yaml_bytes: bytes) -> Iterator[Any]:
+    """Yield the data of each nonempty document, as Go programs read it: a repeated key has its last value.
+
+    Raises:
+        InvalidYamlError: The next document is invalid.
+    """
+    for document in _parse_documents(yaml_bytes, 1, ScalarCaches()):
+        if len(document.problems) > len(document.repeated_keys):
+            raise InvalidYamlError(document.problems[-1])  # any other problem ends the document
+        yield document.data
 
 
 def read_part(document_bytes: bytes, first_line: int, scalar_caches: ScalarCaches) -> list[YamlDocument]:

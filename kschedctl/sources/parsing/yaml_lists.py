@@ -15,12 +15,12 @@ from yaml.events import AliasEvent
 
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.files.content import Buffer, release_pages
-from kschedctl.sources.parsing.yaml import events, read_part, read_yaml, split_parts
+from kschedctl.sources.parsing.yaml import OPTIONAL_MARK, events, read_part, read_yaml, split_parts
 from kschedctl.sources.parsing.yaml_block import BlockReader, UnsupportedYaml
 from kschedctl.sources.parsing.yaml_builder import ListLayout, ScalarCaches, YamlDocument
 
 _HEAD: Final = re.compile(
-    rb"(?:\xef\xbb\xbf)?(?:(?:#(?! Source: )[ -~]*+)?\r?\n)*+"
+    OPTIONAL_MARK + rb"(?:(?:#(?! Source: )[ -~]*+)?\r?\n)*+"
     rb"apiVersion: [\w./]++\r?\n(?:kind: \w++\r?\n)?items:(?:\r?\n(?=- )| \[\]\r?\n(?!-))"
 )
 _TAIL: Final = re.compile(rb"(?:(?!apiVersion:)(?:[a-z #][ -~]*+)?(?:\r?\n|\Z))*+")

@@ -3,14 +3,16 @@
 import gzip
 import io
 import os
+import tarfile
 import tracemalloc
 
 import pytest
 
 from kschedctl.errors import InputError, InputErrors, KschedError
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.sources.files import content
+from kschedctl.sources.files import archive, compression, content
 from kschedctl.sources.load import load
+from kschedctl.sources.manifests.charts import is_chart
 from tests.support.sources import NODE, POD
 
 MEGABYTE = 2**20
@@ -57,6 +59,80 @@ def test_a_gzip_bomb_is_refused(monkeypatch, tmp_path):
     with pytest.raises(InputError, match=r"unpacks to more than 1 MiB") as refused:
         load([str(bomb)])
     assert "gunzip" in (refused.value.hint or "")
+
+
+def tar_header(name, size, kind=tarfile.REGTYPE):
+    entry = tarfile.TarInfo(name)
+    entry.size = size
+    entry.type = kind
+    return entry.tobuf()
+
+
+@pytest.fixture
+def traced_memory():
+    tracemalloc.start()
+    yield
+    tracemalloc.stop()
+
+
+@pytest.mark.parametrize("is_archive", [False, True])
+def test_large_gzip_bomb_is_refused_without_keeping_its_content(tmp_path, traced_memory, is_archive):
+    header = tar_header("a.yaml", 8 * MEGABYTE) if is_archive else b""
+    part = gzip.compress(header + b" " * 8 * MEGABYTE)
+    bomb = tmp_path / "bomb.gz"
+    bomb.write_bytes(part * 700)
+    assert content.max_unpacked_size(bomb.stat().st_size) > 500 * MEGABYTE
+
+    with pytest.raises(InputError, match=r"more than \d+ MiB"):
+        load([str(bomb)])
+
+    assert tracemalloc.get_traced_memory()[1] < 200 * MEGABYTE
+
+
+def test_bomb_in_a_header_of_a_packaged_chart_is_not_unpacked(tmp_path, traced_memory):
+    header = tar_header("name", 600 * MEGABYTE, tarfile.GNUTYPE_LONGNAME)
+    bomb = tmp_path / "chart.tgz"
+    bomb.write_bytes(gzip.compress(header) + gzip.compress(b"a" * MEGABYTE) * 600)
+
+    assert not is_chart(str(bomb))
+    assert tracemalloc.get_traced_memory()[1] < 20 * MEGABYTE
+
+
+@pytest.mark.parametrize("max_unmeasured_bytes", [0, MEGABYTE, 3 * MEGABYTE // 2, 4 * MEGABYTE])
+def test_content_that_is_measured_first_is_read_whole(monkeypatch, max_unmeasured_bytes):
+    monkeypatch.setattr(compression, "MAX_UNMEASURED_BYTES", max_unmeasured_bytes)
+    monkeypatch.setattr(archive, "MAX_UNMEASURED_BYTES", max_unmeasured_bytes)
+    files = {f"{letter}.yaml": letter.encode() * MEGABYTE for letter in "abc"}
+    tar = b"".join(tar_header(name, len(data)) + data for name, data in files.items()) + bytes(1024)
+    source = content.Input.from_bytes("dump.tgz", gzip.compress(tar))
+
+    assert source.read() == tar
+    assert archive.read_members(source, lambda path: True) == (files, 0)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-32"])
+def test_only_plain_utf8_stays_mapped_and_no_mark_remains(tmp_path, encoding):
+    (tmp_path / "a.yaml").write_text("name: é\n", encoding)
+
+    text = content.Input(str(tmp_path / "a.yaml")).read()
+
+    assert bytes(text) == "name: é\n".encode()
+    assert isinstance(text, bytes) == (encoding != "utf-8")
+
+
+def test_invalid_byte_after_a_mark_is_reported_with_its_line():
+    with pytest.raises(InputError, match="0xe9") as refused:
+        loaded(b"\xef\xbb\xbfkind: Pod\nname: \xe9\n")
+    assert refused.value.place.line == 2
+
+
+@pytest.mark.parametrize("separator", [b"", b"---\n"])
+def test_appended_outputs_with_marks_are_all_read(separator):
+    outputs = [f"apiVersion: v1\nkind: Node\nmetadata: {{name: {name}, uid: {name}}}\n" for name in "ab"]
+
+    objects = loaded(separator.join(output.encode("utf-8-sig") for output in outputs)).objects
+
+    assert [node.name for node in objects] == ["a", "b"]
 
 
 def test_stdin_over_size_limit_is_rejected(monkeypatch):
