@@ -99,7 +99,7 @@ def test_cases_are_read_from_stdin(run):
         pytest.param(["gone.jsonl"], b"", "gone.jsonl: no such file or directory", id="missing"),
         pytest.param([str(Path(__file__))], b"", "line 1: not a golden case", id="no golden file"),
         pytest.param(["-"], b"", "the files contain no case with golden results", id="nothing"),
-        pytest.param(["-"], EDGE.read_bytes()[:3000], "truncated or corrupt", id="cut off"),
+        pytest.param(["-"], EDGE.read_bytes()[:3000], "the gzip data is truncated", id="cut off"),
         pytest.param(["-"], b"{}", "line 1: not a golden case: 'scenario' is missing", id="another object"),
         pytest.param(["-"], b"{", "line 1: not a golden case: not JSON", id="no JSON"),
         pytest.param(["-"], b'{"a": "\xe9"}', "line 1: not a golden case: not UTF-8 text", id="no UTF-8"),
