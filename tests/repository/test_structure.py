@@ -102,7 +102,11 @@ def test_library_does_not_print_exit_or_read_environment():
     # The search for text avoids walking every tree.
     paths = [path for path in library if re.search(r"print\(|exit\(|sys\.|os\.", path.read_text())]
     uses = [(short(path), use) for path in paths for use in uses_of_the_process(ast.parse(path.read_text()))]
-    assert uses == [("kschedctl/parallel/forks.py", "os._exit")]  # it ends its own child, not the caller's process
+    assert sorted(uses) == [
+        ("kschedctl/live/exec_plugin.py", "os.environ"),  # a credential plugin inherits it, as from kubectl
+        ("kschedctl/live/kubeconfig.py", "os.environ"),  # KUBECONFIG, unless the caller passes an environment
+        ("kschedctl/parallel/forks.py", "os._exit"),  # it ends its own child, not the caller's process
+    ]
 
 
 def test_readme_shows_explain_command_then_test_command():
