@@ -178,11 +178,8 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
 
 
 FIXES_DOC: Final = doc(
-    "Fixes for the whole question as lists of changes, the preferred one first. Empty if the command suggests none."
+    "Fixes for the whole question as lists of changes, the preferred one first. Empty if the command offers none."
 )
-
-
-ONE_POD_NOTE: Final = "It was tested for one pod only."
 OWN_FIXES_DOC: Final = doc("The fixes for this part of the report alone, the preferred one first.")
 
 
@@ -190,6 +187,16 @@ def without_kind(workload: str) -> str:
     """Shorten `shop/Deployment/web` to `shop/web`, for a sentence."""
     parts = ["default", *workload.split("/")][-3:]
     return f"{parts[0]}/{parts[2]}" if len(parts) == 3 else workload
+
+
+def question_fixes(fixes: Sequence[FixReport]) -> list[FixReport]:
+    """Return the fixes for the whole question."""
+    return [fix for fix in fixes if fix.scope == "question"]
+
+
+def workload_fixes(fixes: Sequence[FixReport]) -> list[FixReport]:
+    """Return the fixes for one workload."""
+    return [fix for fix in fixes if fix.scope == "workload"]
 
 
 def is_complete(fixes: Sequence[FixReport]) -> bool:

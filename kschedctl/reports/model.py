@@ -7,7 +7,6 @@ from typing import Annotated, Final, Literal, Self, cast
 
 from msgspec.structs import force_setattr, replace
 
-from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.control_plane.scheduler.framework.status import Code as StatusCode
 from kschedctl.diagnosis.findings.finding import ChangeableAnswer, Prominence
 from kschedctl.diagnosis.findings.registry import prominence_of
@@ -19,11 +18,9 @@ from kschedctl.objects.reporting.report_object import Setting as Setting
 from kschedctl.objects.reporting.report_object import doc as doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_facts import WorkloadFacts
-from kschedctl.simulation.stages import BlockCode
 from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
 
 API_VERSION: Final = "kschedctl.dev/v1alpha1"
-_MEMBER_BY_CODE: Final[dict[str, str]] = {code: code for code in (*CauseCode, *BlockCode)}
 
 
 class SchedulerSummary(ReportObject, frozen=True, kw_only=True):
@@ -68,7 +65,6 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
 
     code: Annotated[str, doc("A stable identifier for scripts.")]
     message: Annotated[str, doc("The evidence as a sentence.")]
-    may_change_answer: Annotated[bool, doc("Whether its weight is blocker or unknown.")]
     weight: Annotated[
         WeightName, doc("`blocker` makes the verdict no, `unknown` could change it, and `note` cannot.")
     ] = "note"
@@ -98,13 +94,13 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     nothing_evaluated: Annotated[bool, doc("Whether it is about manifests from which no pod was derived.")] = False
     narrower_id: Annotated[str, doc("An id that accepts it, but not every finding with its code. May be empty.")] = ""
 
-    def __post_init__(self) -> None:
-        # Reports of earlier releases have no weight.
-        if self.may_change_answer and self.weight == "note":
-            force_setattr(self, "weight", "unknown")
-
     def __hash__(self) -> int:
         return hash((self.code, self.message))
+
+    @property
+    def may_change_answer(self) -> bool:
+        """Whether it is more than a note, even if it is accepted."""
+        return self.weight != "note"
 
     @property
     def blocks(self) -> bool:
@@ -174,7 +170,6 @@ def failure(
     return Caveat(
         code=code,
         message=message,
-        may_change_answer=True,
         weight="blocker",
         stage=stage,
         objects=list(objects),
@@ -208,10 +203,6 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
         str, doc("`reason` without this workload's own names and figures, for a group. Empty if it has no such form.")
     ] = ""
 
-    def __post_init__(self) -> None:
-        # Programs use `code.name` and `is` as well as string operations, and a StrEnum member supports them all.
-        force_setattr(self, "code", _MEMBER_BY_CODE.get(self.code, self.code))
-
     @property
     def reason_or_text(self) -> str:
         """Its `reason`, or its `text` if the report is too old to have one."""
@@ -235,7 +226,7 @@ class ChainRoot(ReportObject, frozen=True, kw_only=True):
     facts: Annotated[list[str], doc("Its cause in words, the main fact first.")]
     next_step: Annotated[str, doc("What to do about it. Not verified by simulation, and may be empty.")]
     links: Annotated[list[ChainLink], doc("The way there.")]
-    cause: Annotated[BlockedCause | None, doc("Its cause. Null in reports before 0.9.")] = None
+    cause: Annotated[BlockedCause | None, doc("Its cause.")] = None
     stage: Annotated[StageName | None, doc("Where it stops, if that is known.")] = None
 
     @property

@@ -78,7 +78,6 @@ def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Cav
         follows_state=finding.follows_state,
         proposals=[] if is_note else list(finding.proposals),
         asks_for_edit=finding.check.asks_for_edit,
-        may_change_answer=not is_note,
         weight=finding.weight.value,
         can_change=finding.can_change,
         nothing_evaluated=finding.nothing_evaluated,

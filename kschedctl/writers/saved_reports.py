@@ -15,6 +15,7 @@ from kschedctl.reports.report_list import ListSummary
 from kschedctl.sources.files.content import Input
 from kschedctl.sources.parsing.document import read_documents
 from kschedctl.writers.html.embedded_json import extract_list_summary, extract_reports
+from kschedctl.writers.migration.report import migrated
 from kschedctl.writers.report_kinds import REPORT_KINDS, ReportKind
 
 _HINT: Final = "Save one with -o json: kschedctl explain pod.yaml -o json > report.json"
@@ -86,4 +87,6 @@ def _decode_list(raw_list: Mapping[str, Any], source_location: Place) -> SavedRe
     kind = REPORT_KINDS.get(kind_names.pop()) if len(kind_names) == 1 else None
     if kind is None:
         raise InputError(f"unknown report kind; expected one of {', '.join(REPORT_KINDS)}", place=source_location)
-    return SavedReports(kind, [msgspec.convert(item, kind.type()) for item in items], source_location, summary)
+    model = kind.type()
+    reports = [msgspec.convert(item, model) for item in migrated(items, model)]
+    return SavedReports(kind, reports, source_location, summary)

@@ -35,6 +35,8 @@ ADVICE = {
     "backgroundNotes",
     "quotaIncreases",
 }
+REMOVED_KEYS = re.compile(r"\.(remedies|suggestions|mayChangeAnswer)\b|\.stories(\[\]|\.\d+)\.helps\b")
+"""They repeated `fixes` and `weight`. `test_migrated_fixes.py` follows their stored content."""
 DERIVED_ON_READING = re.compile(r"\.takenBy$|\.blocked\.\d+\.cause\.|\.findings\.\d+\.(message|nextStep|settings)")
 
 
@@ -97,7 +99,8 @@ def action_keys(action):
 
 
 def assert_nothing_lost(old, new):
-    assert set(old) - set(new) == set()
+    lost = set(old) - set(new)
+    assert {entry for entry in lost if not REMOVED_KEYS.search(str(entry))} == set()
 
 
 def record(name):

@@ -41,7 +41,7 @@ class Prediction:
 
     def check_caveat(self, code: str, *, expected: bool = True) -> None:
         """Compare whether the report has a caveat that counts in strict mode."""
-        codes = {caveat["code"] for caveat in self.report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
+        codes = {caveat["code"] for caveat in self.report["cluster"]["caveats"] if caveat["weight"] != "note"}
         self.compare(f"caveat {code}", code in codes, expected)
 
     def check_nodes(self, app: str, real: list[str]) -> None:

@@ -93,7 +93,7 @@ def test_env_change_against_a_snapshot_fails_or_has_a_caveat(cluster):
     cluster.apply(m.deployment("web", 2, m.pod_spec(3000, env={"LOG": "info"})))
     prediction = roll_out(cluster, m.deployment("web", 2, m.pod_spec(3000, env={"LOG": "debug"})))
     cluster.expect(web=Pods(running=2, pending=1))
-    has_caveat = any(caveat["mayChangeAnswer"] for caveat in prediction.report["cluster"]["caveats"])
+    has_caveat = any(caveat["weight"] != "note" for caveat in prediction.report["cluster"]["caveats"])
     prediction.compare("may be stuck", has_caveat or not prediction.result.passed, True)
 
 

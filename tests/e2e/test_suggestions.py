@@ -9,6 +9,7 @@ from tests.e2e.cluster import Pods
 from tests.support import cli, karpenter
 from tests.support import manifests as m
 from tests.support.node_agents import UNREADY_IMAGE
+from tests.support.report_fixes import commands_of, question_fixes, workload_fixes
 
 KINDS = ("Pod", "Deployment", "StatefulSet", "DaemonSet", "Job")
 MOUNT = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
@@ -35,10 +36,10 @@ def run_fix(cluster, *kinds, flags=()):
         .predict("explain", f"pod/{pending()[0]}", "-n", cluster.namespace, "--suggest", *flags)
         .report
     )
-    fixes = {tuple(change["kind"] for change in fix["changes"]): fix for fix in reversed(report["suggestions"])}
+    fixes = {tuple(fix["kinds"]): fix for fix in reversed(workload_fixes(report))}
     assert kinds in fixes
-    assert fixes[kinds]["remaining"] == 0
-    for command in fixes[kinds]["commands"]:
+    assert fixes[kinds]["removesCause"]
+    for command in commands_of(fixes[kinds]):
         cluster.shell(command)
     return fixes[kinds]
 
@@ -74,7 +75,7 @@ def test_taint_label_and_selector_fixes_schedule_the_pod(cluster, fix, kind, sel
     cluster.kubectl("cordon", "b1")
     cluster.add_nodes("c1", tainted=True)
     cluster.apply(web(kind, m.pod_spec(1000, nodeSelector=selector)))
-    node = run_fix(cluster, fix)["node"]
+    node = run_fix(cluster, fix)["placement"]["node"]
     cluster.expect(web=Pods(running=1))
     assert cluster.nodes_of("web") == [node]
 
@@ -213,7 +214,7 @@ def test_quota_fix_admits_all_replicas(cluster):
     cluster.add_nodes("a1")
     cluster.apply(m.quota({"pods": "1", "requests.cpu": "500m"}))
     release = m.deployment("web", 3, m.pod_spec(500))
-    (change,) = cluster.snapshot().predict("simulate", cluster.write(release)).report["remedies"][0]["changes"]
+    (change,) = question_fixes(cluster.snapshot().predict("simulate", cluster.write(release)).report)[0]["steps"]
     assert change["kind"] == "quota"
     cluster.shell("\n".join(change["commands"]))
     cluster.apply(release)
@@ -232,7 +233,7 @@ def test_fix_for_refused_pods_admits_them_and_keeps_other_settings(cluster, fix)
     cluster.apply(m.deployment("web", 1, spec))
     cluster.kubectl("wait", "deployment/web", "--for=condition=ReplicaFailure")
     report = cluster.snapshot().predict("check", "-n", cluster.namespace).report
-    (change,) = report["groups"][0]["remedies"][0]["changes"]
+    (change,) = question_fixes(report["groups"][0])[0]["steps"]
     assert change["kind"] == fix
     cluster.shell("\n".join(change["commands"]))
     cluster.expect(web=Pods(running=1))
@@ -244,13 +245,13 @@ def test_fix_for_refused_pods_admits_them_and_keeps_other_settings(cluster, fix)
 def run_drain_fix(cluster, kind):
     """Run the commands of the only fix for a blocked drain of a1, then drain it."""
     cluster.add_nodes("b1")
-    (fix,) = cluster.snapshot().predict("drain", "a1").report["suggestions"]
-    assert fix["changes"][0]["kind"] == kind
-    cluster.shell("\n".join(fix["commands"]))
+    (fix,) = workload_fixes(cluster.snapshot().predict("drain", "a1").report)
+    assert fix["kinds"][0] == kind
+    cluster.shell("\n".join(commands_of(fix)))
     cluster.expect(web=Pods(running=2))
     assert cluster.drain("a1") == "drained"
     cluster.expect(web=Pods(running=2))
-    return fix["text"]
+    return fix["steps"][0]["text"]
 
 
 @pytest.mark.parametrize(("fix", "replicas", "minimum"), [("scale-up", 1, 1), ("pdb", 2, "100%")])
@@ -333,8 +334,8 @@ def test_cordon_fix_steers_pod_to_requested_node(cluster):
     cluster.add_nodes("b1")
     pod = web("Pod", m.pod_spec(2000))
     (details,) = cluster.snapshot().predict("explain", cluster.write(pod), "--node", "b1").report["stories"]
-    (fix,) = [fix for fix in details["helps"] if fix["changes"][0]["kind"] == "cordon"]
-    cluster.shell("\n".join(fix["commands"]))
+    (fix,) = [fix for fix in workload_fixes(details) if fix["kinds"][0] == "cordon"]
+    cluster.shell("\n".join(commands_of(fix)))
     cluster.settle()
     cluster.apply(pod)
     assert cluster.nodes_of("web") == ["b1"]
@@ -347,8 +348,8 @@ def test_local_manifest_patch_schedules_the_pod(cluster, kind):
     path = cluster.directory / "my web.json"
     manifest["metadata"]["namespace"] = cluster.namespace
     path.write_text(json.dumps(manifest))
-    (fix,) = cluster.snapshot().predict("explain", str(path)).report["suggestions"]
-    (command,) = fix["commands"]
+    (fix,) = workload_fixes(cluster.snapshot().predict("explain", str(path)).report)
+    (command,) = commands_of(fix)
     cluster.shell(f"{command} | kubectl apply -f -")
     cluster.expect(web=Pods(running=1))
 
@@ -451,12 +452,12 @@ def test_min_count_and_topology_fixes_schedule_pod_group(cluster, fix, scheduled
     )
     gates = "--feature-gates=GenericWorkload=true,TopologyAwareWorkloadScheduling=true"
     arguments = ("-f", str(path), "-f", pods, "--kubernetes-version=1.37", gates)
-    fixes = snapshot.predict("explain", *arguments).report["items"][0]["suggestions"]
-    suggestion = next(f for f in fixes if f["changes"][0]["kind"] == fix)
+    fixes = workload_fixes(snapshot.predict("explain", *arguments).report["items"][0])
+    offered = next(f for f in fixes if f["kinds"][0] == fix)
     if fix == "topology-key":  # a manual fix has only its patch
-        command = patch_file(str(path), suggestion["changes"][0]["edits"][0]["patch"])
+        command = patch_file(str(path), offered["changes"][0]["patch"])
     else:
-        (command,) = suggestion["commands"]
+        (command,) = commands_of(offered)
     path.write_text(cluster.shell(command))
     assert sum(bool(pod["node"]) for pod in snapshot.predict("simulate", *arguments).report["pods"]) == scheduled
 
@@ -483,9 +484,9 @@ def test_raising_karpenter_node_pool_limit_schedules_the_pods(cluster):
     try:
         cluster.kubectl("wait", f"crd/{name}", "--for=condition=Established")
         cluster.apply(karpenter.pool(limits={"cpu": "8"}))
-        fix = simulate().report["pending"][0]["suggestions"][0]
-        assert fix["changes"][0]["kind"] == "pool-limit"
-        cluster.shell("\n".join(fix["commands"]))
+        fix = workload_fixes(simulate().report["pending"][0])[0]
+        assert fix["kinds"][0] == "pool-limit"
+        cluster.shell("\n".join(commands_of(fix)))
         assert simulate().passed
     finally:
         cluster.kubectl("delete", "crd", name)
@@ -497,7 +498,7 @@ def test_spread_fix_of_check_separates_the_replicas(cluster):
     cluster.expect(web=Pods(running=2))
     cluster.add_nodes("a2", "a3")
     report = cluster.snapshot().predict("check", "-n", cluster.namespace).report
-    (change,) = report["groups"][0]["remedies"][0]["changes"]
+    (change,) = question_fixes(report["groups"][0])[0]["steps"]
     assert change["kind"] == "spread-add"
     for command in change["commands"]:
         cluster.shell(command)

@@ -16,4 +16,4 @@ def catalogue(like, name="same", **fields):
 
 def caveats(report):
     """The codes of the caveats that count for --strict-caveats."""
-    return [caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]]
+    return [caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["weight"] != "note"]

@@ -84,7 +84,7 @@ class Fix(Struct, frozen=True):
         scenario: The only scenario of a gate in which the fix was tested.
         definitions: Where the changed objects are defined. The search sets this before it returns a fix.
         target: The objects that define the pod, in a fix for one workload.
-        candidates: The candidates that a fix for one workload came from. The `suggestions` key lists their edits.
+        candidates: The candidates that a fix for one workload came from.
         combined_fixes: The fixes for single failures that this fix combines. Each has its own `definitions`.
     """
 

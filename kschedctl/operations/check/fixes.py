@@ -25,7 +25,6 @@ from kschedctl.reports.check.sentences import risk_state
 from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.suggest.build import fix_report
-from kschedctl.reports.suggest.compat_keys import with_risk_fixes
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 
@@ -151,7 +150,7 @@ def _with_reported_fixes(
     groups = list(report.groups)
     for index, group_fixes in fixes_by_group.items():
         shown = group_fixes or unpatched.get(index, [])
-        groups[index] = with_risk_fixes(groups[index], shown, check_fails=bool(report.failing))
+        groups[index] = replace(groups[index], fixes=list(map(fix_report, shown)))
     return replace(report, groups=groups, fixes=list(map(fix_report, fixes)))
 
 
@@ -218,7 +217,7 @@ def _merged_by_fix(report: Check, fixes_by_group: _FixesByGroup, apart: Containe
     groups = {key: report.groups[keys.index(key)] for key in keys}
     leading = next(iter(fixes_by_group))
     own = report.groups[leading]
-    groups[keys[leading]] = replace(groups[keys[leading]], fixes=own.fixes, remedies=own.remedies)
+    groups[keys[leading]] = replace(groups[keys[leading]], fixes=own.fixes)
     new_indexes = {key: index for index, key in enumerate(groups)}
     return replace(
         report,

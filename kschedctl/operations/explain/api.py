@@ -299,7 +299,7 @@ def _with_fixes(
         fixes_for_pod,
         fixes_for_refused_pod,
     )
-    from kschedctl.reports.suggest.compat_keys import with_pod_fixes
+    from kschedctl.reports.suggest.attach import with_fixes
 
     announce_verdict(report.verdict, only_no(observer))  # the other replicas may still fail
     if is_rejected and request.listed_in is not None and search_limits is not FULL_LIMITS:
@@ -309,7 +309,7 @@ def _with_fixes(
         if fix_costs is COSTS and request.cluster.earlier is None:
             explain_again = partial(explain_request, search_limits=None, with_node_capacities=False)
             if fixes := shared_fixes(request.listed_in, request.pod.full_name, explain_again):
-                return with_pod_fixes(report, fixes).with_only_savable_fixes()
+                return with_fixes(report, fixes).with_only_savable_fixes()
         search_limits = limits_within(request.listed_in, search_limits)
     preview = scale_up.preview if scale_up else None
     cause = rejection if isinstance(rejection, BlockCause) and not report.needs_preemption else None
@@ -320,7 +320,7 @@ def _with_fixes(
         from kschedctl.operations.shared.fixes.pod_questions import fixes_at_root
 
         fixes[:0] = fixes_at_root(request, root)
-    return with_pod_fixes(report, fixes).with_only_savable_fixes()
+    return with_fixes(report, fixes).with_only_savable_fixes()
 
 
 def _wants_fixes(report: Explanation, request: PodEvaluationRequest) -> bool:

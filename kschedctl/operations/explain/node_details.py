@@ -53,14 +53,14 @@ def selected_node_details(
         first_node, second_node = (_full_name(name, decision) for name in node_selection.versus)
         node_pairs += [(first_node, second_node), (second_node, first_node)]
     node_pairs += [(name, decision.selected_node) for name in matching_node_names]
-    from kschedctl.reports.suggest.compat_keys import with_fixes  # most reports have no node details
+    from kschedctl.reports.suggest.attach import with_fixes  # most reports have no node details
 
     all_details = []
     for name, compared in node_pairs:
         details = build_node_details(decision, name, compared)
         with fix_errors():
             fixes = _fixes_for_node(evaluation_request, decision, name, fix_costs)
-            details = with_fixes(details, fixes, suggestions_key="helps")
+            details = with_fixes(details, fixes)
         all_details.append(details)
     return all_details
 

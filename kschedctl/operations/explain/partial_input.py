@@ -54,7 +54,7 @@ def explain_from_record(request: PodEvaluationRequest, simulated: Explanation) -
 def without_capacity_doubts(report: Explanation) -> Explanation:
     """Turn the doubts about unread nodes and namespaces into notes, for a result that depends on neither."""
     caveats = [
-        replace(caveat, weight="note", may_change_answer=False, summary="", next_step="", commands=[])
+        replace(caveat, weight="note", summary="", next_step="", commands=[])
         if caveat.code in (NAMESPACE_ONLY, PODS_ON_UNKNOWN_NODES.id)
         else caveat
         for caveat in report.cluster.caveats

@@ -42,7 +42,6 @@ from kschedctl.reports.quota_increases import (
     quota_increases,
     recorded_increases,
 )
-from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.whatif.aborted_rollouts import ROLLOUT_ABORTED, AbortedRollout, aborted_rollouts
@@ -351,7 +350,8 @@ class StuckWorkloads:
         if shortfalls[0].reason.code == BlockCode.OLD_POD_TERMINATING:
             return self._search_dead_node_fixes(report, workload, shortfalls[0].reason)
         if not (shortfalls[0].record and shortfalls[0].reason.exceeds_quota):
-            return replace(report, remedies=self._search_fixes(workload, [workload]))
+            self._fixes_by_workload[workload] = self._search_fixes(workload, [workload])
+            return report
         from kschedctl.diagnosis.causes.stages.quota import defaults_text, excess_requests  # only a failure needs them
 
         # Workloads compete for a quota, so a limit that covers only one of them may admit another's pods instead.
@@ -365,7 +365,7 @@ class StuckWorkloads:
         refusals = ((rival.record.message if rival.record else rival.reason.text, rival.count) for rival in rivals)
         increases = recorded_increases(shortfalls[0].record.message, workload.namespace, refusals)
         increases = highest_increases([*increases, *self._increases_for_rollouts(rivals)])
-        remedies = self._search_fixes(workload, [rival.workload for rival in rivals])
+        self._fixes_by_workload[workload] = self._search_fixes(workload, [rival.workload for rival in rivals])
         store = self._records.store
         remark = ""
         if (owner := store.ownership.workload(workload)) is not None:
@@ -377,8 +377,8 @@ class StuckWorkloads:
             )
             for resource, allocatable in excess_requests(pod_template(owner).spec, self.cluster.session):
                 remark = f"its {resource} request is also too large for every node ({allocatable} allocatable)"
-                return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
-        return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
+                return replace(report, quota_increases=increases, remark=remark, too_large=resource)
+        return replace(report, quota_increases=increases, remark=remark)
 
     def _increases_for_rollouts(self, refused: Sequence[Shortfall]) -> list[QuotaIncrease]:
         """Return the quota limits that let the refused workloads finish, or nothing if none is in a rollout."""
@@ -420,11 +420,10 @@ class StuckWorkloads:
         return replace(report, blocked_by=replace(blocked_by, next_step=step, wording=wording))
 
     @best_effort
-    def _search_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[RemedyReport]:
-        """Keep the fixes for a workload whose pods are refused, and return its `remedies`. `rivals` include it."""
+    def _search_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[FixReport]:
+        """Return the fixes for a workload whose pods are refused. `rivals` include it."""
         from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all  # most reports need no simulation
         from kschedctl.reports.suggest.build import fix_report
-        from kschedctl.reports.suggest.compat_keys import remedy_reports
 
         cached_fixes = self._fixes_by_rivals
         keys = tuple(dict.fromkeys(rivals))
@@ -432,10 +431,7 @@ class StuckWorkloads:
             cached_fixes[keys] = (
                 fixes_for_all(self.cluster, (), keys) if len(cached_fixes) < _MAX_REFUSAL_SEARCHES else []
             )
-        self._fixes_by_workload[workload] = [
-            fix_report(fix) for fix in cached_fixes[keys] if workload not in fix.remaining
-        ]
-        return remedy_reports(self._fixes_by_workload[workload])
+        return [fix_report(fix) for fix in cached_fixes[keys] if workload not in fix.remaining]
 
     def _explanation(self, shortfalls: Sequence[Shortfall]) -> Explanation:
         cluster = self.cluster

@@ -80,4 +80,4 @@ def _with_findings(run: ScenarioRun, findings: Sequence[Finding]) -> ScenarioRun
     if not any(caveat.blocks for caveat in caveats):
         return replace(run, report=replace(report, simulation=simulation))
     # No change to the pods gets past Helm's refusal.
-    return replace(run, report=replace(report, simulation=simulation, passed=False, fixes=[], remedies=[]), fixes=())
+    return replace(run, report=replace(report, simulation=simulation, passed=False, fixes=[]), fixes=())

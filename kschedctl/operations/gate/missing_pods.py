@@ -40,7 +40,7 @@ def with_harmless_gaps_as_notes(baseline: Baseline, caveats: Sequence[Caveat]) -
 
 
 def _as_note(caveat: Caveat) -> Caveat:
-    return replace(caveat, weight="note", may_change_answer=False, next_step="")
+    return replace(caveat, weight="note", next_step="")
 
 
 def _with_stand_ins(baseline: Baseline) -> Standing:

@@ -226,7 +226,7 @@ def _timing_notes(prepared: PreparedSimulation, spec: SimulationSpec) -> list[Ca
     own_spec = replace(spec, ignore_pending=True)
     repeated = repeat_question(Question(simulate_and_resume), prepared.cluster.session, options, own_spec)
     caveats = prepared.cluster.caveats(RepeatedQuestion(repeated.comparison))
-    return [replace(caveat, weight="note", may_change_answer=False, summary="", next_step="") for caveat in caveats]
+    return [replace(caveat, weight="note", summary="", next_step="") for caveat in caveats]
 
 
 def _with_blocked_details(report: Simulation) -> Simulation:

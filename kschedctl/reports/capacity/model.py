@@ -14,7 +14,7 @@ from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.fixes import FIXES_DOC, FixReport, question_fixes
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -26,8 +26,6 @@ from kschedctl.reports.model import (
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.model import ClosedNode, ResourceLoad
-from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
-from kschedctl.reports.suggest.stored import question_fixes
 
 
 class AskedPod(ReportObject, frozen=True):
@@ -88,7 +86,6 @@ class Capacity(DiagnosedReport, frozen=True, kw_only=True):
 
     kind: Annotated[Literal["Capacity"], doc("The report kind.")] = "Capacity"
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
-    remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]
@@ -124,7 +121,7 @@ class Capacity(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def fixes_for_question(self) -> list[FixReport]:
         """The fixes that were sought for all that fails."""
-        return question_fixes(self.fixes, self.remedies)
+        return question_fixes(self.fixes)
 
     def brief(self) -> Capacity:
         """Return a copy without per-node data."""

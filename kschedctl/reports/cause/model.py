@@ -34,11 +34,6 @@ class RootCause(ReportObject, frozen=True, kw_only=True):
         False
     )
 
-    @property
-    def full_text(self) -> str:
-        """The cause for a report that may not show the reasons."""
-        return f"{self.text} ({self.detail})" if self.detail else self.text
-
     def lines(self, *, with_detail: bool = True) -> list[str]:
         """Return the facts. Leave out the detail if the report shows the reasons."""
         texts = [fact.text for fact in self.facts] or [self.text]

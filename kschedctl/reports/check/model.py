@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
+from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport, question_fixes
 from kschedctl.reports.model import (
     BlockedCause,
     Caveat,
@@ -23,8 +23,6 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.simulate.model import Load
-from kschedctl.reports.suggest.model import RemedyReport
-from kschedctl.reports.suggest.stored import question_fixes
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
 
@@ -102,13 +100,12 @@ class RiskGroup(ReportObject, frozen=True, kw_only=True):
     facts: Annotated[list[str], doc("The cause, the main fact first.")]
     diagnosis: Annotated[RootCause | None, doc("The cause as data, if the scheduler rejects the pods.")] = None
     next_step: Annotated[str, doc("The advice if no fix is verified. May be empty.")] = ""
-    remedies: Annotated[list[RemedyReport], doc("Fixes that remove these risks, best first.")] = []
     fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
 
     @property
     def fixes_for_question(self) -> list[FixReport]:
         """The fixes that were sought for all that fails."""
-        return question_fixes(self.fixes, self.remedies)
+        return question_fixes(self.fixes)
 
 
 class PoolReserve(ReportObject, frozen=True, kw_only=True):

@@ -17,7 +17,7 @@ from kschedctl.reports.diagnostic.findings import advised_step, finding_statemen
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name, waits_for_own_pod
 from kschedctl.reports.grouping import grouped, taking_turns
 from kschedctl.reports.layout.diagnostic import NextStep, Statement
-from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot
+from kschedctl.reports.model import Blocked, Caveat, ChainRoot
 from kschedctl.reports.wording.sentences import join_names
 
 _MAX_NAMES: Final = 3
@@ -59,11 +59,6 @@ class StatedCause(Struct, frozen=True):
         return bool(self.entries) and all(entry.stage == "schedule" and not entry.root for entry in self.entries)
 
     @property
-    def stops_before_scheduling(self) -> bool:
-        """Whether it keeps pods from reaching the scheduler, so that new nodes matter only once it is gone."""
-        return bool(self.entries) and all(entry.stage in ("create", "hold") for entry in self.entries)
-
-    @property
     def step_stops_pods(self) -> bool:
         """Whether its advice stops running pods, so that a safe fix precedes it."""
         return any(entry.cause.next_step_stops_pods for entry in self.entries)
@@ -78,7 +73,7 @@ class StatedCause(Struct, frozen=True):
 def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
     """Return all causes of a no, the worst first. Kinds take turns, so that many of one cannot hide another."""
     blockers = {caveat.reason or caveat.message: caveat for caveat in answer.caveats if caveat.blocks}
-    stated_reasons = {cause.reason_or_text for entry in answer.blocked for cause in (entry.cause, _root_cause(entry))}
+    stated_reasons = {cause.reason_or_text for entry in answer.blocked for cause in (entry.cause, entry.leading_cause)}
     other_blockers = [blocker for reason, blocker in blockers.items() if reason not in stated_reasons]
     entries = list(answer.blocked)
     early = list[StatedCause]()
@@ -105,7 +100,7 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
         own_stages = {entry.stage for entry in entries if str(key_of_named(entry.workload)) in blocker.workloads}
         precedes_pods = blocker.stage == "apply" and own_stages == {"schedule"} and bool(answer.fixes)
         (late if blocker.workloads and not (effects or precedes_pods) else early).append(cause)
-    groups = taking_turns(_with_equal_causes(entries), lambda group: _root_cause(group[0]).type)
+    groups = taking_turns(_with_equal_causes(entries), lambda group: group[0].leading_cause.type)
     causes = [_of_workloads(group, subject, blockers) for group in groups]
     causes += late
     failures = list(map(StatedCause, subject.failures))
@@ -125,20 +120,9 @@ def _follows_from(entry: Blocked, blocker: Caveat) -> bool:
     )
 
 
-def _root_cause(entry: Blocked) -> BlockedCause:
-    """Return the cause at the end of a workload's chain, which is its own if it waits for no other."""
-    if (root := entry.root) is None:
-        return entry.cause
-    if root.cause is not None:
-        return root.cause
-    reason, *facts = root.facts  # a report before 0.9
-    evidence = list(map(as_sentence, facts))
-    return BlockedCause(code=root.code, type=root.code, text=reason, evidence=evidence, next_step=root.next_step)
-
-
 def cause_key(entry: Blocked) -> Hashable:
     """Return what is equal for the workloads that share one statement."""
-    cause = _root_cause(entry)
+    cause = entry.leading_cause
     return cause.type, cause.key or cause.reason_or_text, entry.during
 
 
@@ -146,7 +130,7 @@ def _with_equal_causes(entries: Sequence[Blocked]) -> list[list[Blocked]]:
     """Group workloads by their cause. Causes with different keys are one if they say the same about the same node."""
 
     def statement_key(group: Sequence[Blocked]) -> Hashable:
-        cause = _root_cause(group[0])
+        cause = group[0].leading_cause
         nodes = [setting.object for setting in cause.settings if setting.object and setting.object.kind == "Node"]
         return (cause.reason_or_text, nodes[0], group[0].during) if nodes else cause_key(group[0])
 
@@ -158,7 +142,7 @@ def _of_workloads(group: Sequence[Blocked], subject: ScreenSubject, blockers: di
     """Word the cause of some workloads. Its figures are those of the first one that waits for no other."""
     group = sorted(group, key=lambda entry: entry.root is not None and not waits_for_own_pod(entry))
     first = group[0]
-    cause = _root_cause(first)
+    cause = first.leading_cause
     if first.root is not None:
         text, evidence = _through_chain(first, first.root, subject)
     else:
@@ -190,7 +174,7 @@ def _of_workloads(group: Sequence[Blocked], subject: ScreenSubject, blockers: di
 
 def _through_chain(entry: Blocked, root: ChainRoot, subject: ScreenSubject) -> tuple[str, list[str]]:
     """Return the headline and the evidence for a workload whose cause is that of another one."""
-    cause = _root_cause(entry)
+    cause = entry.leading_cause
     links = [as_sentence(link.text) for link in root.links]
     evidence = [*links, *cause.evidence, *_need_for_node(entry, root)]
     return f"{subject.state(entry)}: {root_reason(entry)}", evidence
@@ -199,7 +183,7 @@ def _through_chain(entry: Blocked, root: ChainRoot, subject: ScreenSubject) -> t
 def root_reason(entry: Blocked) -> str:
     """Return a clause with a workload's cause, or with the workload that it waits for and the cause of that one."""
     root = entry.root
-    cause = _root_cause(entry)
+    cause = entry.leading_cause
     if root is None or cause.names_workload or root.workload == entry.workload:
         return cause.reason_or_text
     root_state = f"{short_name(root.workload)}, which {_ROOT_STATES.get(root.stage or '', 'is not running')}"

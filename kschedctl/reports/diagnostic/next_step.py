@@ -57,9 +57,7 @@ def proof_label(fix: FixReport, scope: str = "") -> str:
     if _edits_chart(fix):
         return step_label(None)
     is_assumed = fix.may_be_refused or _assumes_repair(fix)
-    # The keys of earlier releases have no proof for a pass in some orders.
-    proof = "some-orders" if fix.proof == "passes" and fix.depends_on_order else fix.proof
-    label = step_label("assumed" if is_assumed else proof, _tested_part(fix, scope))
+    label = step_label("assumed" if is_assumed else fix.proof, _tested_part(fix, scope))
     return f"{label} with --autoscale" if fix.implies_autoscale else label
 
 

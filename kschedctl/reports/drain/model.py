@@ -15,7 +15,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.drain.upgrade_model import UpgradeReport
-from kschedctl.reports.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.fixes import FIXES_DOC, FixReport, question_fixes, workload_fixes
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.hung_drains import hanging_pods
@@ -40,8 +40,6 @@ from kschedctl.reports.simulate.model import (
 )
 from kschedctl.reports.simulate.outages import Outage
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
-from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
-from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
 
 TreatmentName = Literal["evict", "delete", "refuse", "daemon", "static", "finished", "ending"]
 
@@ -166,8 +164,6 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     fragmentation: FragmentationField = None
     seconds: Annotated[float, doc("Simulated time until the cluster converges, including grace periods.")] = 0.0
     timeline: Annotated[list[TimelineEvent] | None, doc("Events in order. Null without --timeline.")] = None
-    suggestions: Annotated[list[SuggestionReport], doc("Fixes for blocking PDBs, at most one for each.")] = []
-    remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     outages: Annotated[list[Outage], doc("Workloads that lose all their running pods.")] = []
     upgrade: Annotated[
@@ -183,12 +179,12 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def fixes_for_question(self) -> list[FixReport]:
         """The fixes that were sought for all that fails."""
-        return question_fixes(self.fixes, self.remedies)
+        return question_fixes(self.fixes)
 
     @property
     def fixes_for_pdbs(self) -> list[FixReport]:
         """The fixes that were sought for single PDBs."""
-        return workload_fixes(self.pdb_fixes, self.suggestions)
+        return workload_fixes(self.pdb_fixes)
 
     def with_revised_parts(self, revise: Callable[[Any], Any]) -> Self:
         """Return a copy with revised pending pods and pod groups."""

@@ -36,7 +36,7 @@ def drain_answer(report: Drain) -> Answer:
     if report.upgrade and report.upgrade.smallest_surge is not None:
         # The surge was tested, so it replaces the advice that was not. But a pod may return with any surge.
         entries = [entry if entry.cause.code == "returns-to-node" else without_step(entry) for entry in entries]
-    fixes = report.fixes or report.fixes_for_question
+    fixes = report.fixes
     if not (fixes and fixes[0].is_complete):
         fixes = [
             *fixes,

@@ -27,7 +27,7 @@ from kschedctl.reports.explain.preemption_model import (
 )
 from kschedctl.reports.explain.present_model import TOGETHER_DOC, OwnState, PastEvictionReport, ReplicaFit, RunningPods
 from kschedctl.reports.explain.queue_state import QueueState
-from kschedctl.reports.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.fixes import FIXES_DOC, FixReport, workload_fixes
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
@@ -40,8 +40,6 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
-from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
-from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
 
 OutcomeName = Literal[
     "Scheduled",
@@ -297,9 +295,6 @@ class ShortfallReport(ReportObject, frozen=True, kw_only=True):
     ] = []
     remark: Annotated[str, doc("The part of the cause that the recorded message does not show. May be empty.")] = ""
     too_large: Annotated[str, doc("If a quota refuses the pods: a resource of which no node has enough for one.")] = ""
-    remedies: Annotated[
-        list[RemedyReport], doc("If a quota refuses the pods: the fixes that `simulate` verifies, best first.")
-    ] = []
 
 
 class Predecessors(ReportObject, frozen=True, kw_only=True):
@@ -320,7 +315,6 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
 
     kind: Annotated[Literal["Explanation"], doc("The report kind.")] = "Explanation"
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
-    remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     pod: PodSummary
@@ -355,7 +349,6 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     ] = None
     preemption: Annotated[PreemptionReport | None, doc("The preemption result. Null if preemption did not run.")]
     queue: Annotated[QueueState | None, doc("The scheduling queue state of a pending pod in the cluster.")] = None
-    suggestions: Annotated[list[SuggestionReport], doc("Fixes that make the pod fit, cheapest first.")] = []
     pod_fixes: Annotated[
         list[FixReport], doc("All fixes for the pod, if `fixes` leaves out some that `--changes` cannot make.")
     ] = []
@@ -400,11 +393,6 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     state: Annotated[OwnState | None, doc("Set if the named pod or workload does not simply run.")] = None
     recent_evictions: Annotated[str, doc("If no pod was named: the latest eviction, in words. May be empty.")] = ""
 
-    @property
-    def fixes_for_question(self) -> list[FixReport]:
-        """The fixes that were sought for all that fails."""
-        return question_fixes(self.fixes, (self.shortfall or self).remedies)
-
     def with_only_savable_fixes(self) -> Explanation:
         """Keep in `fixes` only what a script can pass to `--changes`."""
         savable = [fix for fix in self.fixes if fix.changes]
@@ -413,7 +401,7 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def fixes_for_workload(self) -> list[FixReport]:
         """The fixes that were sought for this workload alone."""
-        return workload_fixes(self.pod_fixes or self.fixes, self.suggestions)
+        return workload_fixes(self.pod_fixes or self.fixes)
 
     @property
     def needs_preemption(self) -> bool:

@@ -9,12 +9,10 @@ from kschedctl.control_plane.scheduler.cycle.decision import Decision
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode, is_redundant_cordon_taint
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.reporting.report_object import ReportObject, doc
-from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport
+from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport, workload_fixes
 from kschedctl.reports.layout.document import Block, FactList, Section, TextLines
 from kschedctl.reports.layout.paragraphs import edit_lines, step_paragraphs
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
-from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.stored import workload_fixes
 
 
 class PluginPoints(ReportObject, frozen=True, kw_only=True):
@@ -36,9 +34,6 @@ class NodeStory(ReportObject, frozen=True, kw_only=True):
     total: Annotated[int | None, doc("Total score.")]
     beside: Annotated[str | None, doc("The node it is compared with: the selected node, or the one from --versus.")]
     points: Annotated[list[PluginPoints], doc("Scores by plugin, largest difference first.")]
-    helps: Annotated[
-        list[SuggestionReport], doc("Verified fixes that make the node feasible or, if it already is, make it win.")
-    ]
     fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
 
 
@@ -63,7 +58,6 @@ def build_node_details(decision: Decision, node_name: str, compared_node: str | 
         total=total_score,
         beside=compared_node,
         points=plugin_scores,
-        helps=[],
     )
 
 
@@ -140,7 +134,7 @@ def node_detail_blocks(node_details: Sequence[NodeStory]) -> Iterator[Block]:
             blocks.append(TextLines(details.reasons))
         if details.points:
             blocks.append(_plugin_scores_table(details))
-        if fixes := workload_fixes(details.fixes, details.helps):
+        if fixes := workload_fixes(details.fixes):
             label = "Next step" if details.reasons else "To win"
             blocks += _step_blocks(fixes, label)
         elif details.reasons:

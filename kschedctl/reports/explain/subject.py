@@ -167,10 +167,7 @@ def _shown_fixes(report: Explanation) -> list[FixReport]:
 
 
 def _searched_fixes(report: Explanation) -> list[FixReport]:
-    fixes = report.pod_fixes or report.fixes
-    if not any(fix.scope for fix in fixes):  # an earlier release has stored the report
-        fixes = [*report.fixes_for_question, *report.fixes_for_workload] or fixes
-    fixes = [fix for fix in fixes if not fix.is_workaround]
+    fixes = [fix for fix in report.pod_fixes or report.fixes if not fix.is_workaround]
     if report.searched == "fully":
         return fixes
     if report.needs_preemption:

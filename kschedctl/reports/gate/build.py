@@ -46,7 +46,6 @@ from kschedctl.reports.hung_drains import STUCK_TERMINATING, hanging_pods
 from kschedctl.reports.model import Blocked, Caveat, SchedulerSummary, SourcePlace
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
-from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.wording.next_steps import failure_command
 from kschedctl.reports.wording.set_aside import SetAside
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
@@ -157,7 +156,6 @@ def scenario_report(
         has_base=has_base,
         excused_caveats=list(verdict.excused_caveats),
         impact=impact,
-        remedies=_remedy_reports(fixes),
         fixes=fixes,
         causes=[
             _with_event_advice(entry, verdict)
@@ -178,17 +176,6 @@ def _with_event_advice(entry: Blocked, verdict: ScenarioVerdict) -> Blocked:
     return entry
 
 
-def scenario_result(
-    scenario: Scenario,
-    expectation_results: Sequence[ExpectationResult],
-    simulation: Simulation,
-    manifest_set: ManifestSet,
-) -> ScenarioResult:
-    """Call `scenario_report` with the arguments of earlier releases."""
-    verdict = scenario_verdict(scenario, expectation_results, simulation, manifest_set)
-    return scenario_report(scenario, verdict, ScenarioDiagnosis(simulation))
-
-
 @best_effort
 def _fix_reports(fixes: Sequence[Fix]) -> list[FixReport]:
     if not fixes:
@@ -196,14 +183,6 @@ def _fix_reports(fixes: Sequence[Fix]) -> list[FixReport]:
     from kschedctl.reports.suggest.build import fix_report  # only a failure needs it
 
     return list(map(fix_report, fixes))
-
-
-def _remedy_reports(fixes: Sequence[FixReport]) -> list[RemedyReport]:
-    if not fixes:
-        return []
-    from kschedctl.reports.suggest.compat_keys import remedy_reports  # only a failure needs it
-
-    return remedy_reports(fixes)
 
 
 def change_impact(impact: Impact, margins: Iterable[LostMargin], manifest_set: ManifestSet) -> ChangeImpact:

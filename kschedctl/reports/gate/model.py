@@ -13,7 +13,7 @@ from kschedctl.objects.reporting.report_object import NamedObject, ReportObject,
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
+from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport, question_fixes
 from kschedctl.reports.hung_drains import STUCK_TERMINATING
 from kschedctl.reports.model import (
     Blocked,
@@ -26,8 +26,6 @@ from kschedctl.reports.model import (
     worst_answer,
 )
 from kschedctl.reports.simulate.model import Simulation, placement_figures
-from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
-from kschedctl.reports.suggest.stored import question_fixes
 from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.whatif.scenarios.check_results import LossChange
 from kschedctl.whatif.scenarios.rule_ids import RuleName
@@ -275,7 +273,6 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     excused_caveats: Annotated[list[Caveat], doc("Caveats, except notes, that exist without the change too.")] = []
     impact: Annotated[ChangeImpact | None, doc("What the change does. Null if there is nothing to compare.")] = None
     repository_sources: Annotated[list[RepositorySource], doc("The files behind rendered manifests.")] = []
-    remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
     causes: Annotated[list[Blocked], doc("The workloads that fail it, each with its cause. Empty before 0.9.")] = []
     node_pools: Annotated[dict[str, str], doc("The pool of each simulated node that has one.")] = {}
@@ -288,7 +285,7 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     @property
     def fixes_for_question(self) -> list[FixReport]:
         """The fixes that were sought for all that fails."""
-        return question_fixes(self.fixes, self.remedies)
+        return question_fixes(self.fixes)
 
     @property
     def is_default(self) -> bool:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import AnswerSummary, NodesToAdd
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.fixes import FIXES_DOC, FixReport, question_fixes
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -35,8 +35,6 @@ from kschedctl.reports.simulate.model import (
     placement_figures,
     workload_failures,
 )
-from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
-from kschedctl.reports.suggest.stored import question_fixes
 from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
 
 
@@ -162,7 +160,6 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
 
     kind: Annotated[Literal["NodePlan"], doc("The report kind.")] = "NodePlan"
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
-    remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]
@@ -214,7 +211,7 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def fixes_for_question(self) -> list[FixReport]:
         """The fixes that were sought for all that fails."""
-        return question_fixes(self.fixes, self.remedies)
+        return question_fixes(self.fixes)
 
     @property
     def requested_pods(self) -> int:

@@ -55,7 +55,6 @@ from kschedctl.reports.simulate.pending_inspection import Inspection, cause_of_p
 from kschedctl.reports.simulate.pod_groups import pod_group_reports
 from kschedctl.reports.simulate.queue_statistics import queue_report
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
-from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.summaries import pod_summary, source_place
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.kubelet import KubeletRejection
@@ -250,7 +249,6 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
             counted=_unsimulated_count(group_pods),
             message=group_pods[0].message,
             reasons=reasons,
-            suggestions=_first_suggestions(group_pods),
             other_scheduler=_other_scheduler(group_pods[0]),
             already_pending=group_pods[0].was_pending,
             held_by=blocked_by(_hold_reason(group_pods[0])),
@@ -385,10 +383,6 @@ def _explanation(pod: TrackedPod) -> Explanation | None:
     explanation = inspection.explanation
     if inspection.cause:
         explanation = replace(explanation, cause=cause_report(inspection.cause))
-    if inspection.suggestions:
-        explanation = replace(
-            explanation, pod_fixes=inspection.fixes, suggestions=inspection.suggestions, searched="briefly"
-        )
     return explanation
 
 
@@ -444,13 +438,6 @@ def victim_report(eviction: PreemptedPod) -> EvictedVictim:
 
 def _outcome_name(tracked_pod: TrackedPod) -> OutcomeName:
     return (tracked_pod.outcome or Outcome.UNSCHEDULABLE).value
-
-
-def _first_suggestions(tracked_pods: Sequence[TrackedPod]) -> list[SuggestionReport]:
-    for pod in tracked_pods:
-        if isinstance(pod.inspected, Explanation | Inspection) and pod.inspected.suggestions:
-            return list(pod.inspected.suggestions)
-    return []
 
 
 def filter_reasons(tracked_pods: Sequence[TrackedPod]) -> list[ReasonGroup]:

@@ -15,7 +15,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.model import Explanation, OutcomeName
-from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
+from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport, question_fixes, workload_fixes
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -29,8 +29,6 @@ from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.allocation import AllocationSample
 from kschedctl.reports.simulate.outages import Outage
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
-from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
-from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
 
 PlacementOutcome = OutcomeName | Literal["Refused"]
 OriginName = Literal["pending", "new", "displaced", "preempted", "daemon"]
@@ -113,10 +111,6 @@ class PendingGroup(CountedPods, frozen=True, kw_only=True):
     outcome: Annotated[OutcomeName, doc("Result of their last scheduling attempt.")]
     message: Annotated[str, doc("The event, or why the pods are gated or rejected.")]
     reasons: Annotated[list[ReasonGroup], doc("Why nodes are rejected, most nodes first.")]
-    suggestions: Annotated[
-        list[SuggestionReport],
-        doc("Fixes for the workload in the final cluster state. Only the first groups have them."),
-    ] = []
     other_scheduler: Annotated[str | None, doc("For outcome NoProfile: the pods' schedulerName.")] = None
     already_pending: Annotated[bool, doc("Whether the pods were pending before any change.")] = False
     held_by: Annotated[BlockedBy | None, doc("For outcome Gated: the controller's reason, if one holds them.")] = None
@@ -128,7 +122,7 @@ class PendingGroup(CountedPods, frozen=True, kw_only=True):
     @property
     def fixes_for_workload(self) -> list[FixReport]:
         """The fixes that were sought for this workload alone."""
-        return workload_fixes(self.fixes, self.suggestions)
+        return workload_fixes(self.fixes)
 
 
 class NotCreatedGroup(CountedPods, frozen=True, kw_only=True):
@@ -384,13 +378,12 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
     note_kinds: Annotated[
         dict[str, str], doc("For some notes: `deletion`, `uneven-spread`, or `unchanged` for no rollout.")
     ] = {}
-    remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
 
     @property
     def fixes_for_question(self) -> list[FixReport]:
         """The fixes that were sought for all that fails."""
-        return question_fixes(self.fixes, self.remedies)
+        return question_fixes(self.fixes)
 
     @property
     def left(self) -> int:
@@ -435,7 +428,7 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
         def with_fixes(pod: PodPlacement) -> PodPlacement:
             if pod.detail is None or (group := groups.get(f"{pod.namespace}/{pod.name}")) is None:
                 return pod
-            detail = replace(pod.detail, fixes=group.fixes, suggestions=group.suggestions, searched="briefly")
+            detail = replace(pod.detail, fixes=group.fixes, searched="briefly")
             return replace(pod, detail=detail.with_only_savable_fixes())
 
         return replace(self, pods=list(map(with_fixes, self.pods)))

@@ -24,8 +24,6 @@ from kschedctl.reports.explain.node_rejections import summarize_node_rejections
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.rejection_reasons import reason_groups
-from kschedctl.reports.fixes import FixReport
-from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 
 _MAX_PODS_READ: Final = 500_000
@@ -40,7 +38,6 @@ class Inspection(Struct, frozen=True):
         advice: What to do if the pod was rejected before any node was checked.
         reasons: Why nodes were filtered out, most common first.
         nodes: Per-node results if requested. A DaemonSet pod always has its target node's.
-        suggestions: Fixes that would make it fit.
         origins: Where the requirements behind the reasons come from.
         symptom: What the attempt showed beside those, if its surroundings were read.
         cause: The cause, once the simulation has ended.
@@ -51,8 +48,6 @@ class Inspection(Struct, frozen=True):
     advice: str | None
     reasons: list[ReasonGroup]
     nodes: list[NodeReport] = []
-    suggestions: list[SuggestionReport] = []
-    fixes: list[FixReport] = []
     origins: Origins = Origins()
     symptom: BlockCause | None = None
     cause: BlockCause | None = None

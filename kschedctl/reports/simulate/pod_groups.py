@@ -9,11 +9,9 @@ from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupKey, 
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.objects.reporting.report_object import ReportObject, doc
-from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport
+from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport, workload_fixes
 from kschedctl.reports.layout.document import Block
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
-from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.stored import workload_fixes
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 
 
@@ -29,15 +27,12 @@ class GroupOfPods(ReportObject, frozen=True, kw_only=True):
     message: Annotated[
         str, doc("Why some pods were not scheduled: the group's last status, or what its pods wait for.")
     ]
-    suggestions: Annotated[
-        list[SuggestionReport], doc("Fixes for the final cluster state. Only the first groups have them.")
-    ]
     fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
 
     @property
     def fixes_for_workload(self) -> list[FixReport]:
         """The fixes that were sought for this workload alone."""
-        return workload_fixes(self.fixes, self.suggestions)
+        return workload_fixes(self.fixes)
 
     @property
     def satisfied(self) -> bool:
@@ -75,7 +70,6 @@ def _pod_group_report(
         placed=placed_count,
         running=len(GroupMembers.for_cluster(cluster).scheduled_pod_ids(group_key)) - placed_count,
         message="" if placed_count == len(tracked_pods) else message or pending_reason,
-        suggestions=[],
     )
 
 

@@ -1,4 +1,4 @@
-"""Compare what a suggestion promises with the same change made in the files."""
+"""Compare what a fix promises with the same change made in the files."""
 
 import json
 
@@ -6,14 +6,16 @@ import jsonpatch
 
 from tests.accuracy.consistency.case import Comparison, Verdict, by_exit_code
 from tests.support import manifests as m
+from tests.support.report_fixes import added_nodes, commands_of, workload_fixes
 
+_NO_NODE = ("stays pending", "is down until")
 _FAVORED_KINDS = ("move", "move", "evict", "scale-down", "new-node", "priority", "request", "toleration")
 
 
 def suggestion_and_edit(case):
     rng = case.rng("suggestion")
     pod = _unschedulable_pod(case.cluster, rng)
-    # With the default costs, the first suggestion is nearly always a new node.
+    # With the default costs, the first fix is nearly always a new node.
     costs = case.write(
         "costs", {"request": 9, "selector-relax": 9, "selector-drop": 9, rng.choice(_FAVORED_KINDS): 0.1}
     )
@@ -21,28 +23,32 @@ def suggestion_and_edit(case):
     if rng.random() < 0.3:
         unedited = case.run("preempt", "blocked.json", "-c", "cluster.json")
         yield Comparison("Is the pod scheduled without a change?", by_exit_code(explain), by_exit_code(unedited))
+    controlled_pods = {
+        f"{item['metadata'].get('namespace')}/{item['metadata']['name']}"
+        for item in case.cluster.objects
+        if item["kind"] == "Pod" and item["metadata"].get("ownerReferences")
+    }
     # A node group's maximum size is not in any API object, so that fix has no edit to apply.
-    editable = [
-        fix for fix in explain.report["suggestions"] if fix["changes"][0]["kind"] != "pool-limit" or fix["commands"]
-    ]
-    for suggestion in sorted(editable, key=lambda fix: fix["cost"])[:1]:
-        kinds = ", ".join(change["kind"] for change in suggestion["changes"])
-        objects = _apply(suggestion, [*case.cluster.objects, pod])
+    editable = [fix for fix in workload_fixes(explain.report) if fix["kinds"][0] != "pool-limit" or commands_of(fix)]
+    for fix in sorted(editable, key=lambda fix: fix["placement"]["cost"])[:1]:
+        kinds = ", ".join(fix["kinds"])
+        placement = fix["placement"]
+        objects = _apply(fix, [*case.cluster.objects, pod])
         edited = objects.pop(_key(pod))
         cluster = case.write("edited-cluster", m.as_list(objects.values()))
         preempt = case.run("preempt", case.write("edited-pod", edited), "-c", cluster)
         victims = sorted(f"{victim['namespace']}/{victim['name']}" for victim in preempt.report["victims"])
         yield Comparison(
-            f"Is the pod scheduled after the first suggestion ({kinds}), and which pods does it preempt?",
-            Verdict(explain.command, True, sorted(suggestion["preempts"])),
+            f"Is the pod scheduled after the first fix ({kinds}), and which pods does it preempt?",
+            Verdict(explain.command, True, sorted(placement["preempts"])),
             Verdict(preempt.command, preempt.passed, victims),
         )
-        moves = [move for move in suggestion["moves"] if move["returns"]]
+        moves = [name for name in placement["evicts"] if name in controlled_pods]
         if moves and not victims:
-            edited["spec"]["nodeName"] = suggestion["node"]
+            edited["spec"]["nodeName"] = placement["node"]
             yield Comparison(
-                f"Are the pods that the first suggestion ({kinds}) evicts scheduled again?",
-                Verdict(explain.command, all(move["target"] for move in moves)),
+                f"Are the pods that the first fix ({kinds}) evicts scheduled again?",
+                Verdict(explain.command, not any(words in fix["steps"][0]["consequence"] for words in _NO_NODE)),
                 by_exit_code(_recreate(case, objects | {_key(edited): edited}, moves)),
             )
 
@@ -60,21 +66,24 @@ def _key(item):
     return item["kind"], item["metadata"].get("namespace"), item["metadata"]["name"]
 
 
-def _apply(suggestion, items):
+def _apply(fix, items):
     # A round trip, unlike deepcopy, separates the parts that generated objects share.
     objects = {_key(item): item for item in json.loads(json.dumps(items))}
-    for edit in (edit for change in suggestion["changes"] for edit in change["edits"]):
-        key = tuple(edit["target"][field] for field in ("kind", "namespace", "name"))
-        if edit["deleted"]:
+    for change in fix["changes"]:
+        key = tuple(change["object"][field] for field in ("kind", "namespace", "name"))
+        entry = change["entry"]
+        if "delete" in entry:
             _delete(objects, key)
-        if edit["added"]:
-            objects[key] = edit["added"]
-            if key[0] == "Node":
-                objects |= {_key(pod): pod for pod in _daemon_set_pods(items, key[2])}
-        if edit["patch"]:
-            objects[key] = jsonpatch.apply_patch(objects[key], edit["patch"])
-    for move in suggestion["moves"]:
-        _delete(objects, ("Pod", *move["pod"].split("/")))
+        elif "add-object" in entry:
+            objects[key] = entry["add-object"]
+        elif "add-node" in entry:
+            for node in added_nodes(entry["add-node"], items):
+                objects[_key(node)] = node
+                objects |= {_key(pod): pod for pod in _daemon_set_pods(items, node["metadata"]["name"])}
+        elif change["patch"]:
+            objects[key] = jsonpatch.apply_patch(objects[key], change["patch"])
+    for move in fix["placement"]["evicts"]:
+        _delete(objects, ("Pod", *move.split("/")))
     return objects
 
 
@@ -105,7 +114,7 @@ def _recreate(case, objects, moves):
     """Let the controllers replace the evicted pods, by scaling each workload to its own replica count."""
     flags = []
     for kind, namespace, name in map(_key, case.cluster.workloads):
-        if any(move["pod"].startswith(f"{namespace}/{name}-") for move in moves):
+        if any(move.startswith(f"{namespace}/{name}-") for move in moves):
             replicas = objects[kind, namespace, name]["spec"]["replicas"]
             flags += ["--scale", f"{namespace}/{kind.lower()}/{name}={replicas}"]
     cluster = case.write("evicted-cluster", m.as_list(objects.values()))

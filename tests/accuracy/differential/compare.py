@@ -74,7 +74,7 @@ def predicted_outcome(record, directory: Path) -> Outcome:
     report = result.report
     short = {group["workload"] for part in _UNSCHEDULED_GROUPS for group in report.get(part, ())}
     short |= {rollout["workload"] for rollout in report.get("rollouts", ()) if rollout["stuck"]}
-    unknowns = {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
+    unknowns = {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["weight"] != "note"}
     return Outcome(result.passed, frozenset(short), frozenset(unknowns))
 
 

@@ -9,6 +9,7 @@ from kschedctl.reports.schema import shipped_schema
 from kschedctl.reports.simulate.model import Simulation
 from tests.support.builders import node, pod
 from tests.support.input_files import write_list
+from tests.support.report_fixes import workload_fixes
 
 ROOT = Path(__file__).parents[3]
 STORED = Path(__file__).parent / "golden"
@@ -365,4 +366,4 @@ def test_fixes_are_found_after_replacement_pods_reuse_names(run, tmp_path):
 
     assert (result.code, result.err) == (1, "")
     (waiting,) = [item for item in json.loads(result.out)["pods"] if item["name"] == "waiting"]
-    assert [fix["text"] for fix in waiting["detail"]["suggestions"]] == ["Add 1 node like n1 (4 cpu, 8Gi)"]
+    assert [fix["text"] for fix in workload_fixes(waiting["detail"])] == ["Add 1 node like n1 (4 cpu, 8Gi)"]

@@ -217,7 +217,7 @@ class TestRbacAllowsOnlyOneNamespace:
         report = json.loads(result.out)
         assert (report["pod"]["name"], report["selectedNode"], report["cluster"]["pods"]) == ("b", "n1", 1)
         caveats = {caveat["code"]: caveat for caveat in report["cluster"]["caveats"]}
-        assert caveats["namespace-only"]["mayChangeAnswer"]
+        assert caveats["namespace-only"]["weight"] != "note"
         assert "only namespace shop could be read for pods" in caveats["namespace-only"]["message"]
 
     def test_pod_without_a_record_needs_the_forbidden_nodes(self, run):

@@ -82,7 +82,7 @@ class TestEveryCommand:
         result = run(*arguments, "-c", "cluster.yaml", "-o", "json")
         assert (result.code, result.err) == (0, WARNING)
         (caveat,) = caveats_in(json.loads(result.out))
-        assert (caveat["message"], caveat["mayChangeAnswer"]) == (CAVEAT, True)
+        assert (caveat["message"], caveat["weight"]) == (CAVEAT, "unknown")
 
     def test_unknown_field_fails_strict_caveats(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "--strict-caveats", "-q")

@@ -15,7 +15,6 @@ def finding(code, *names, weight="unknown", message="", accepted=False):
     return Caveat(
         code=code,
         message=message or f"{code} {' '.join(names)}".strip(),
-        may_change_answer=weight != "note",
         weight=weight,
         accepted=accepted,
         objects=[NamedObject(kind="Deployment", namespace="shop", name=name) for name in names],

@@ -24,6 +24,7 @@ from tests.support.moving_clusters import (
     web,
 )
 from tests.support.own_formats import scenario
+from tests.support.report_fixes import question_fixes
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -87,7 +88,7 @@ def test_scenario_and_gate_list_the_same_fixes():
     (own,) = report["scenarios"]
 
     assert [fix | {"scenario": None} for fix in report["fixes"]] == own["fixes"]
-    assert [remedy["changes"] for remedy in own["remedies"]] == [fix["steps"] for fix in own["fixes"]]
+    assert question_fixes(own) == own["fixes"]
 
 
 def test_fix_leaves_room_for_the_pods_of_a_node_that_is_down():

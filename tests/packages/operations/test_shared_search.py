@@ -8,6 +8,7 @@ import pytest
 from kschedctl.operations.shared.fixes import pod_questions
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support.report_fixes import workload_fixes
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -33,7 +34,7 @@ def test_fix_passes_for_each_pod_that_lists_it_as_tested(fields):
 
     for item in cli.ask_json("explain", cluster).report["items"]:
         name = item["pod"]["name"]
-        assert name == "odd" or item["suggestions"][0]["text"] == item["fixes"][0]["text"] != ""
+        assert name == "odd" or workload_fixes(item)[0] == item["fixes"][0]
         for fix in (fix for fix in item["fixes"] if fix["proof"] == "passes"):
             Path("fix.json").write_text(json.dumps([change["entry"] for change in fix["changes"]]))
             assert cli.ask(f"explain {m.NAMESPACE}/pod/{name} --no-fixes --changes fix.json", cluster).passed

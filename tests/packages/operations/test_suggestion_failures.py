@@ -1,4 +1,4 @@
-"""A failed suggestion search costs the suggestions, never the verdict."""
+"""A failed search costs the fixes, never the verdict."""
 
 import json
 
@@ -31,18 +31,18 @@ def break_search(monkeypatch):
     monkeypatch.setattr(pod_trial, "FixContext", fail)
 
 
-def without_suggestions(text):
-    from_search = {key: [] for key in ("suggestions", "helps", "fixes", "remedies", "settings")}
+def without_fixes(text):
+    from_search = {key: [] for key in ("fixes", "settings")}
     return json.loads(text, object_hook=lambda fields: fields | from_search)
 
 
 @pytest.mark.filterwarnings("default::kschedctl.errors.SuggestionWarning")
 @pytest.mark.parametrize("command", COMMANDS)
-def test_suggestion_search_crash_still_prints_verdict_with_warning(run, monkeypatch, command):
+def test_fix_search_crash_still_prints_verdict_with_warning(run, monkeypatch, command):
     expected = run(*command.split(), "-o", "json")
     break_search(monkeypatch)
     result = run(*command.split(), "-o", "json")
-    assert (result.code, without_suggestions(result.out)) == (1, without_suggestions(expected.out))
+    assert (result.code, without_fixes(result.out)) == (1, without_fixes(expected.out))
     assert "warning: internal error in the suggestion search" in result.err
     assert "text from the input" not in result.err
 

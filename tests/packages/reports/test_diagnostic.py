@@ -80,7 +80,7 @@ def test_first_step_is_for_the_cause_in_the_headline(fixes, first_step):
     [("yes", None, Tone.MIXED, False), ("yes", (), Tone.MIXED, True), ("no", (), Tone.NO, False)],
 )
 def test_doubt_can_be_accepted_only_if_that_gives_a_yes(simulated, allowed, tone, offers_flag):
-    doubt = Caveat(code="mutation-unknown", message="doubt", may_change_answer=True)
+    doubt = Caveat(code="mutation-unknown", message="doubt", weight="unknown")
     document = diagnosed(simulated, allowed, caveats=[doubt])
     assert (document.verdict.display_tone, bool(document.diagnostic.acceptance)) == (tone, offers_flag)
 

@@ -29,7 +29,7 @@ WEB, DB, UNLISTED = (
 )
 FIX = FixReport(text="Add a node", proof="partial", risk="safe", helps=[DB.workload], changes=[], removes_cause=True)
 NO = Answer(simulated="no", blocked=[WEB, DB], fixes=[FIX])
-DOUBT = Caveat(code="version-assumed", message="the version is a guess", may_change_answer=True)
+DOUBT = Caveat(code="version-assumed", message="the version is a guess", weight="unknown")
 BLOCKER = failure("rejected", "the release is rejected")
 NODES = [NamedNode(f"ip-10-0-0-{index}.ec2.internal", "data", "a") for index in range(40)]
 WRITERS = {

@@ -35,7 +35,7 @@ def nodes(**cpu_by_name):
 
 
 def caveats(report):
-    return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
+    return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["weight"] != "note"}
 
 
 # Deployment and ReplicaSet

@@ -4,6 +4,7 @@ import pytest
 
 from tests.support import cli
 from tests.support.mutated_workloads import manifest
+from tests.support.report_fixes import workload_fixes
 from tests.support.whatif import controlled, node, pod
 
 WEB = {"app": "web"}
@@ -23,14 +24,14 @@ def test_pdb_over_job_pods_suggests_an_equivalent_min_available(ask, count, rule
     code, report = drain(ask, count, **rule)
     assert code == 1
     assert "their owner, Job batch, reports none" in report["deadlocks"][0]["why"]
-    assert f"minAvailable: {minimum}" in report["suggestions"][0]["text"]
+    assert f"minAvailable: {minimum}" in workload_fixes(report)[0]["text"]
     assert drain(ask, count, minAvailable=minimum)[0] == 0
 
 
 @pytest.mark.parametrize(("count", "rule"), [(1, {"maxUnavailable": 1}), (2, {"minAvailable": "100%"})])
 def test_no_fix_is_suggested_if_it_would_weaken_the_pdb(ask, count, rule):
     code, report = drain(ask, count, **rule)
-    assert (code, report["suggestions"]) == (1, [])
+    assert (code, workload_fixes(report)) == (1, [])
 
 
 def test_simulate_drain_warns_that_the_pdb_would_block_it(ask):
@@ -50,7 +51,7 @@ def test_pdb_that_also_selects_finished_job_pods_gets_a_narrower_selector(ask):
     assert code == 1
     assert "Job batch" in report["deadlocks"][0]["why"]
     assert "ReplicaSet" not in report["deadlocks"][0]["why"]
-    assert "without the label job-name" in report["suggestions"][0]["text"]
+    assert "without the label job-name" in workload_fixes(report)[0]["text"]
     selector = {"matchLabels": WEB, "matchExpressions": [{"key": "job-name", "operator": "DoesNotExist"}]}
     fix = manifest("policy/v1", "PodDisruptionBudget", selector=selector, maxUnavailable=1)
     assert ask("drain a -c c.json -f fix.json", c=cluster, fix=[fix])[0] == 0

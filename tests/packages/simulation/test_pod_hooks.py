@@ -16,6 +16,7 @@ from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.simulation.store import pod_key
 from tests.support import cli, karpenter
 from tests.support.own_formats import VERSION, catalogue, scenario
+from tests.support.report_fixes import workload_fixes
 from tests.support.whatif import node, pod, replica, workload
 
 QUEUE = WorkloadKey("ClusterQueue", "", "team-a")
@@ -242,7 +243,7 @@ def test_hook_sees_a_replica_only_in_its_turn(answer, register):
 def test_fix_is_not_offered_if_the_fixed_pod_is_held(answer, register):
     def changed_fields():
         report = answer("explain pod.json --suggest", pod=pod("new", cpu="5"))[1]
-        return {change["kind"] for fix in report["suggestions"] for change in fix["changes"]}
+        return {kind for fix in workload_fixes(report) for kind in fix["kinds"]}
 
     assert "request" in changed_fields()
     register(HoldsSmallPods)

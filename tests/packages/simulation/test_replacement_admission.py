@@ -10,6 +10,7 @@ from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.causes import run_with_fix
 from tests.support.input_files import write_list
+from tests.support.report_fixes import question_fixes
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -116,8 +117,8 @@ def test_cause_names_the_limit_range_only_for_a_default(resources, fix):
 @pytest.mark.parametrize(("amount", "kind"), [("1", "move"), ("5", "request")])
 def test_deleting_the_pending_pod_is_the_fix_after_a_lower_default(amount, kind):
     cluster = [*stuck(spec(), spec(cpu("5"))), limit_range("5")]
-    remedies = run_with_fix("simulate -o json", cluster, [limit_range(amount)]).report.get("remedies", [])
-    assert [remedy["changes"][0]["kind"] for remedy in remedies[:1]] == [kind] * bool(kind)
+    fixes = question_fixes(run_with_fix("simulate -o json", cluster, [limit_range(amount)]).report)
+    assert [fix["kinds"][0] for fix in fixes[:1]] == [kind] * bool(kind)
 
 
 def defaulted_cluster(template, limit_ranges):

@@ -110,7 +110,7 @@ def test_kubelet_version_is_simulated_unless_one_is_given(ask, command, kubelet,
     _, report = ask(f"{command} p.json -c c.json {flags}", c=cluster, p=pod("p"))
     assert report["scheduler"]["version"].startswith(version)
     caveats = [caveat for caveat in report["cluster"]["caveats"] if caveat["code"] == "version-assumed"]
-    assert [caveat["mayChangeAnswer"] for caveat in caveats] == counts
+    assert [caveat["weight"] != "note" for caveat in caveats] == counts
 
 
 @pytest.mark.parametrize("source", ["c.json", "s.json"])

@@ -13,6 +13,7 @@ from kschedctl.simulation.store import Store
 from kschedctl.sources.operators.custom_workloads import built_in_rules, pod_templates_schema
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.manifests import load_manifests
+from tests.support.report_fixes import workload_fixes
 
 NODE = {
     "apiVersion": "v1",
@@ -193,7 +194,7 @@ def test_suggested_fix_patches_the_custom_resource(run, simulated):
     big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 1, "template": template("9")}])
     report = simulated(big, verb="explain")
 
-    edits = [edit for s in report["suggestions"] for change in s["changes"] for edit in change["edits"]]
+    edits = [change for fix in workload_fixes(report) for change in fix["changes"]]
     paths = [operation["path"] for edit in edits for operation in edit["patch"]]
     assert "/spec/tasks/0/template/spec/containers/0/resources/requests/cpu" in paths
 
@@ -201,7 +202,7 @@ def test_suggested_fix_patches_the_custom_resource(run, simulated):
 def test_suggested_command_patches_the_manifest_or_names_the_api_group(simulated):
     big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 1, "template": template("9")}])
     (group,) = simulated(big)["pending"]
-    assert group["suggestions"][0]["commands"][0].startswith("kubectl patch --local -f release.yaml")
+    assert workload_fixes(group)[0]["steps"][0]["commands"][0].startswith("kubectl patch --local -f release.yaml")
 
     live = Definitions(ManifestSet(), Store(load_manifests(["release.yaml"]).objects))
     (command,) = commands_of_change(JsonPatch("default/Job/web", [{"op": "remove", "path": "/spec/queue"}]), live)
@@ -262,9 +263,9 @@ def test_spark_executor_node_selector_is_applied(simulated):
     assert [reason["text"] for reason in group["reasons"]] == [
         "nodeSelector requires disk=ssd; node has no disk label"
     ]
-    edits = [edit for s in group["suggestions"] for change in s["changes"] for edit in change["edits"]]
+    edits = [change for fix in workload_fixes(group) for change in fix["changes"]]
     assert edits
-    assert "SparkApplication" not in {edit["target"]["kind"] for edit in edits}  # it has no pod template to edit
+    assert "SparkApplication" not in {edit["object"]["kind"] for edit in edits}  # it has no pod template to edit
 
 
 def test_invalid_spark_memory_size_is_rejected(run, simulated, tmp_path):

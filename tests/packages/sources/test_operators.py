@@ -190,7 +190,7 @@ def test_headline_mentions_uncounted_custom_resources(ask, command):
 @pytest.mark.parametrize("name", ["ray autoscaler", "spark minimum", "knative zero"])
 def test_replicas_max_with_an_operator_autoscaler_is_a_caveat(ask, name):
     report = ask(f"{SIMULATE} --replicas max", cluster=CLUSTER, release=SIZES[name][0])[1]
-    assert any("own autoscaler" in c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
+    assert any("own autoscaler" in c["message"] for c in report["cluster"]["caveats"] if c["weight"] != "note")
 
 
 @pytest.mark.slow("alertmanager", "clone set", "job set exclusive", "spark conf")

@@ -101,7 +101,7 @@ def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
 @pytest.mark.parametrize("name", ["label", "taint", "quota", "no surge", "one node", "one zone", "pdb"])
 def test_first_fix_passes_the_whole_check(tmp_path, name):
     report = checked(tmp_path, *FAULTS[name][0], fixes=True, fail_on=RiskEffect.BLOCKS_MAINTENANCE)
-    assert report.groups[0].remedies[0].complete
+    assert report.groups[0].fixes[0].removes_cause
     assert (report.fixes[0].proof, [workload.name for workload in report.fixes[0].helps]) == ("passes", ["web"])
 
 
@@ -109,7 +109,7 @@ def test_cordon_is_lifted_before_nodes_are_added(tmp_path):
     cordon = {"unschedulable": True}
     database = running(m.stateful_set("db", 1, m.pod_spec(500), zonal=True), "a1")
     report = checked(tmp_path, *nodes(a1=cordon, a2=TAINT), *database, fixes=True)
-    assert [change.kind for change in report.groups[0].remedies[0].changes] == ["uncordon"]
+    assert [step.kind for step in report.groups[0].fixes[0].steps] == ["uncordon"]
 
 
 def test_designs_are_expected(tmp_path):
@@ -258,11 +258,9 @@ def test_cordon_or_taint_on_the_other_zone_is_no_design(tmp_path, spec, fail_mod
 def test_step_is_verified_only_if_the_whole_check_passes_with_it(tmp_path):
     web = app("web", "a1", "a2", "b1", "b2", cpu=3000)
     report = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded")
-    steps = [group.remedies[0] for group in report.groups if group.remedies]
+    fixes = [group.fixes[0] for group in report.groups if group.fixes]
 
-    proofs = {
-        sum(addition.count for change in step.changes for addition in change.nodes): step.proof for step in steps
-    }
+    proofs = {sum(addition.count for step in fix.steps for addition in step.nodes): fix.proof for fix in fixes}
     assert (proofs[1], proofs[4]) == ("partial", "passes")
 
 

@@ -24,7 +24,12 @@ FOREVER = [{"operator": "Exists"}]
 
 def codes(report, *, counting=True):
     """The caveat codes anywhere in a report."""
-    if isinstance(report, dict) and report.get("mayChangeAnswer") is counting:
+    if (
+        isinstance(report, dict)
+        and "weight" in report
+        and "code" in report
+        and (report["weight"] != "note") is counting
+    ):
         return {report["code"]}
     if isinstance(report, dict):  # `findings` also has the failures of the simulation
         report = {key: value for key, value in report.items() if key != "findings"}

@@ -56,5 +56,5 @@ def test_rollout_blocked_by_its_old_pod_suggests_zero_max_surge(tmp_path, cpu, s
     (tmp_path / "release.yaml").write_text(yaml.safe_dump(_deployment(cpu, **strategy)))
     question = SimulationQuestion(manifests=[str(tmp_path / "release.yaml")], rollout=RolloutMode.ROLLING)
     answer = simulate(Cluster.load(str(tmp_path / "cluster.yaml")), question)
-    advice = [*answer.notes, *(fix.text for group in answer.pending for fix in group.suggestions)]
+    advice = [*answer.notes, *(fix.text for group in answer.pending for fix in group.fixes)]
     assert sum("maxSurge: 0" in text for text in advice) == told

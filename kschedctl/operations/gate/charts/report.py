@@ -21,7 +21,6 @@ from kschedctl.operations.gate.charts.value_search import Objects
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.model import SourcePlace
-from kschedctl.reports.suggest.compat_keys import remedy_reports
 
 
 def finished_report(report: Gate, charts: ChartRunner, ask_again: Sequence[AskAgain]) -> Gate:
@@ -63,11 +62,11 @@ def _restated(report: Gate, steps: Mapping[str, ChartSteps]) -> tuple[list[Scena
 def _with_fixes(
     scenario: ScenarioResult, fixes: list[FixReport], restated: Callable[[Sequence[FixReport]], list[FixReport]]
 ) -> ScenarioResult:
-    """Give a scenario its fixes, and restate those of its workloads. `suggestions` has no form for values."""
-    scenario = replace(scenario, fixes=fixes, remedies=remedy_reports(fixes))
+    """Give a scenario its fixes, and restate those of its workloads."""
+    scenario = replace(scenario, fixes=fixes)
     if (simulation := scenario.simulation) is None:
         return scenario
-    simulation = simulation.with_revised_parts(lambda part: replace(part, fixes=restated(part.fixes), suggestions=[]))
+    simulation = simulation.with_revised_parts(lambda part: replace(part, fixes=restated(part.fixes)))
     return replace(scenario, simulation=simulation)
 
 

@@ -18,7 +18,6 @@ from kschedctl.diagnosis.advice.search.proof import with_doubt
 from kschedctl.diagnosis.causes.steps.fix_keys import FixKey
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.fixes import FixReport
-from kschedctl.reports.suggest.compat_keys import remedy_reports
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import parse_entry
 from kschedctl.whatif.changes.changes import Change
@@ -74,10 +73,7 @@ class FixDoubts(Struct, Generic[R], frozen=True):
         fixes = [with_doubt(fix, self.about(fix)) for fix in part.fixes]
         if self.replacement is None or fixes[0].key != self.replacement[0]:
             return replace(part, fixes=fixes)
-        larger = self.replacement[1]
-        if remedies := getattr(part, "remedies", None):
-            part = replace(part, remedies=[*remedy_reports([larger]), *remedies])
-        return replace(part, fixes=[larger, *fixes])
+        return replace(part, fixes=[self.replacement[1], *fixes])
 
 
 def doubts_about(answer: R, fixes_of: Callable[[R], Sequence[FixReport]], try_fix: TryFix[R]) -> FixDoubts[R]:

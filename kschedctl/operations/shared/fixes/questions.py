@@ -49,7 +49,7 @@ from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
-from kschedctl.reports.suggest.compat_keys import with_fixes, with_pod_fixes
+from kschedctl.reports.suggest.attach import with_fixes
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session
@@ -368,7 +368,7 @@ class Advice:
     def with_workload_fixes(self, report: ReportT, scale_up: ScaleUpOutcome | None) -> ReportT:
         """Add fixes to the first few groups of pending pods. `scale_up` is a preview of what the autoscalers do."""
         if isinstance(report, Drain):
-            report = with_fixes(report, self._for_pdbs(), "pdb_fixes", "suggestions")
+            report = with_fixes(report, self._for_pdbs(), "pdb_fixes")
         cycles = _CYCLES_IF_FIXED if self._best and self._best.is_complete else _CYCLES_FOR_WORKLOADS
         self._trials.allow(cycles if self._can_ask else 0)
         first = self._first
@@ -384,7 +384,7 @@ class Advice:
             return self._for_workload(pods, scale_up) if pods and next(searches, None) is not None else []
 
         groups = [
-            with_pod_fixes(group, fixes_for([gangs[group.name]]))
+            with_fixes(group, fixes_for([gangs[group.name]]))
             if group.exists and not group.satisfied and group.name in gangs
             else group
             for group in report.groups
@@ -394,7 +394,7 @@ class Advice:
             for index, group in sorted(enumerate(report.pending), key=lambda pair: pair[1].already_pending)
             if (pods := [pending[name] for name in group.pods if name in pending and self._is_alone(pending[name])])
         }
-        groups_of_pending = [with_pod_fixes(group, by_position.get(i, [])) for i, group in enumerate(report.pending)]
+        groups_of_pending = [with_fixes(group, by_position.get(i, [])) for i, group in enumerate(report.pending)]
         report = replace(report, pending=groups_of_pending, groups=groups)
         return report.with_fixes_in_details() if isinstance(report, Simulation) else report
 

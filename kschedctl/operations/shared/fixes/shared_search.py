@@ -88,7 +88,7 @@ def _search(requests: Sequence[PodEvaluationRequest], explain: Explain) -> Itera
 
 
 def _with_placement(fix: Fix, request: PodEvaluationRequest, fixed: Explanation) -> Fix:
-    """Add where the pod goes, which `suggestions` needs. That key lists only the fixes of one step."""
+    """Add where the pod goes, if the fix has one step and so can stand for a fix for that pod alone."""
     if len(fix.steps) > 1:
         return fix
     ownership = request.cluster.session.cluster.objects.ownership

@@ -3,10 +3,13 @@
 import pickle
 
 import jsonpatch
+import msgspec
 import pytest
 from msgspec.structs import replace
 
 from kschedctl import Cluster, Scale, simulate
+from kschedctl.reports.diagnostic.next_step import proof_label
+from kschedctl.reports.fixes import FixReport
 from kschedctl.simulation.controllers import node_autoscalers
 from kschedctl.sources.snapshots.snapshot import Header
 from kschedctl.whatif.capacity import autoscaler_growth
@@ -15,6 +18,7 @@ from tests.support import manifests as m
 from tests.support.autoscaled_nodes import AUTOSCALERS, karpenter
 from tests.support.input_files import write_list
 from tests.support.mutated_workloads import deployment, running
+from tests.support.report_fixes import question_fixes, workload_fixes
 
 SIMULATE = "simulate -c cluster.json -f web.json"
 
@@ -48,11 +52,11 @@ def summary(report):
 
 
 def kinds(fixes):
-    return [change["kind"] for fix in fixes for change in fix["changes"]]
+    return [kind for fix in fixes for kind in fix["kinds"]]
 
 
 def counting_caveats(report):
-    return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
+    return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["weight"] != "note"}
 
 
 @pytest.mark.parametrize(
@@ -62,7 +66,7 @@ def counting_caveats(report):
 def test_new_nodes_are_previewed_but_count_only_with_autoscale(ask, cluster, command, nodes):
     code, preview = ask(command, cluster=cluster(), web=web(8))
     assert (code, summary(preview)) == (1, ("fits-with-new-nodes", nodes))
-    fixes = kinds(preview.get("pending", [preview])[0]["suggestions"])
+    fixes = kinds(workload_fixes(preview.get("pending", [preview])[0]))
     assert fixes[0] == "autoscale"
     assert "new-node" not in fixes
     code, counted = ask(f"{command} --autoscale")
@@ -87,7 +91,7 @@ def test_pool_limit_is_reported_with_the_value_that_would_be_enough(ask, cluster
     assert (code, summary(report)) == (1, ("does-not-fit", 1))
     [group] = report["cluster"]["scaleUp"]["noNode"]
     assert (len(group["pods"]), group["reasons"][0]["code"]) == (8, "limit")
-    assert report["pending"][0]["suggestions"][0]["text"].endswith(("from 8 to 16", "from 2 to 4"))
+    assert workload_fixes(report["pending"][0])[0]["steps"][0]["text"].endswith(("from 8 to 16", "from 2 to 4"))
 
 
 def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
@@ -95,25 +99,23 @@ def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     [pool] = karpenter([node], spare=0)
     pool["spec"]["limits"]["memory"] = "32Gi"
     _, report = ask(SIMULATE, cluster=[node, pool], web=web(16))
-    for edit in (edit for change in report["pending"][0]["suggestions"][0]["changes"] for edit in change["edits"]):
-        pool = jsonpatch.apply_patch(pool, edit["patch"])
+    for change in workload_fixes(report["pending"][0])[0]["changes"]:
+        pool = jsonpatch.apply_patch(pool, change["patch"])
     assert pool["spec"]["limits"] == {"cpu": "16", "memory": "62Gi"}
     assert ask(f"{SIMULATE} --autoscale", cluster=[node, pool])[0] == 0
 
 
 @pytest.mark.parametrize(("option", "is_named"), [("", True), ("--autoscale", False)])
-def test_remedy_names_the_option_that_the_question_lacks(ask, cluster, option, is_named):
+def test_fix_names_the_option_that_the_question_lacks(ask, cluster, option, is_named):
     _, report = ask(f"{SIMULATE} {option}", cluster=cluster(spare=0), web=web(3))
-    changes = [change for remedy in report["remedies"] for change in remedy["changes"]]
-    assert {"--autoscale" in change["consequence"] for change in changes if change["kind"] == "pool-limit"} == {
-        is_named
-    }
+    fixes = [msgspec.convert(fix, FixReport) for fix in question_fixes(report) if "pool-limit" in fix["kinds"]]
+    assert {"--autoscale" in proof_label(fix) for fix in fixes} == {is_named}
 
 
 def test_higher_limit_is_not_suggested_if_no_node_would_help(ask, cluster):
     _, report = ask(SIMULATE, cluster=cluster(spare=0), web=web(2, nodeSelector={"pool": "gpu"}))
     assert summary(report) == ("does-not-fit", 0)
-    assert not {"pool-limit", "autoscale"} & set(kinds(report["pending"][0]["suggestions"]))
+    assert not {"pool-limit", "autoscale"} & set(kinds(workload_fixes(report["pending"][0])))
 
 
 def test_pod_larger_than_known_instance_types_gives_unknown_verdict(ask):

@@ -12,6 +12,7 @@ from tests.support.input_files import write_files
 from tests.support.karpenter import EC2_TYPES, cluster, ec2, new_nodes, node_class, pool, reason, web
 from tests.support.mutated_workloads import container, counts, manifest, running
 from tests.support.own_formats import caveats, scenario
+from tests.support.report_fixes import workload_fixes
 from tests.support.whatif import workload
 
 SIMULATE = "simulate -c c.json -f r.json --autoscale"
@@ -25,7 +26,7 @@ STOPPED = workload("Deployment", "karpenter", 0, pod={"containers": [container(i
 
 
 def warnings(report):
-    return " ".join(c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
+    return " ".join(c["message"] for c in report["cluster"]["caveats"] if c["weight"] != "note")
 
 
 def needing(resource):
@@ -141,7 +142,7 @@ def test_possible_overshoot_of_the_node_pool_node_limit_is_a_caveat(ask, limit, 
 def test_waiting_for_a_node_with_startup_taints_is_not_rated_safe(ask):
     doubtful = pool(template={"startupTaints": [{"key": "example.com/init", "effect": "NoSchedule"}]})
     reports = [ask("simulate -c c.json -f r.json", c=cluster(p), r=[web()])[1] for p in (pool(), doubtful)]
-    assert [report["pending"][0]["suggestions"][0]["risk"] for report in reports] == ["safe", "trade-off"]
+    assert [workload_fixes(report["pending"][0])[0]["risk"] for report in reports] == ["safe", "trade-off"]
 
 
 def test_ec2_types_cannot_be_matched_with_redacted_node_pools(ask):
@@ -265,7 +266,7 @@ def test_invalid_node_pool_name_is_rejected(ask, name):
 def test_upgrade_blocked_by_a_node_pool_limit_suggests_raising_it(ask):
     code, report = ask(f"{UPGRADE} --autoscale", c=cluster(pool(limits={"cpu": 8})))
     assert code == 1
-    assert report["pending"][0]["suggestions"][0]["changes"][0]["kind"] == "pool-limit"
+    assert workload_fixes(report["pending"][0])[0]["kinds"][0] == "pool-limit"
 
 
 @pytest.mark.parametrize("kind", ["Nodepool", "NODEPOOL"])

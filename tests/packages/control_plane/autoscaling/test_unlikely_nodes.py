@@ -19,7 +19,7 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
 def doubts(report):
-    return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
+    return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["weight"] != "note"}
 
 
 @pytest.mark.parametrize(("dead_nodes", "claim_age", "fails"), [(2, 1, True), (1, 12, True), (1, 1, False)])

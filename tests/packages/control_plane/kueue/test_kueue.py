@@ -12,6 +12,7 @@ from tests.support import cli
 from tests.support import kueue as q
 from tests.support import manifests as m
 from tests.support.own_formats import catalogue, caveats, scenario
+from tests.support.report_fixes import workload_fixes
 
 NODES = [m.node("a", "a", 8000), m.node("b", "b", 8000), m.manifest("v1", "Namespace", m.NAMESPACE)]
 NODES.append(m.pod("dns", m.pod_spec(0, nodeName="a"), "kube-system"))
@@ -300,7 +301,7 @@ def test_rollout_of_a_queued_deployment_needs_quota_for_its_surge(ask, unavailab
 def test_explain_does_not_suggest_removing_the_gate_of_a_waiting_pod(ask):
     pod = q.queued(m.pod("solo", m.pod_spec(5000, schedulingGates=[{"name": "kueue.x-k8s.io/admission"}])))
     code, report = ask("explain solo -n shop -c cluster.json", cluster=cluster(pod, q.workload(pod, pod["spec"])))
-    assert (code, report["kueue"]["code"], report["suggestions"]) == (1, "kueue-exceeds-maximum", [])
+    assert (code, report["kueue"]["code"], workload_fixes(report)) == (1, "kueue-exceeds-maximum", [])
 
 
 def test_draining_a_cluster_queue_stops_its_jobs(ask):

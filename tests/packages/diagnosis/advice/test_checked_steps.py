@@ -13,6 +13,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import parsed
+from tests.support.report_fixes import commands_of, workload_fixes
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -69,10 +70,10 @@ def test_candidate_without_a_patch_is_still_reported():
         *deployment_with_pods({}, {"topologySpreadConstraints": [SPREAD]}, "a1"),
     ]
 
-    suggestions = cli.ask_json("explain pod/web-new -n shop --suggest", cluster).report["suggestions"]
+    fixes = workload_fixes(cli.ask_json("explain pod/web-new -n shop --suggest", cluster).report)
 
-    (unwritten,) = [suggestion for suggestion in suggestions if suggestion["changes"][0]["kind"] == "spread-relax"]
-    assert (unwritten["onePodOnly"], unwritten["commands"], unwritten["changes"][0]["edits"]) == (True, [], [])
+    (unwritten,) = [fix for fix in fixes if fix["kinds"][0] == "spread-relax"]
+    assert (unwritten["proof"], commands_of(unwritten), unwritten["changes"]) == ("one-pod", [], [])
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ from kschedctl.whatif.node_planning.own_node_types import own_node_types
 from tests.support import manifests as m
 from tests.support.builders import made
 from tests.support.causes import bound_claim, owned, result, run
+from tests.support.report_fixes import workload_fixes
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 both_commands = pytest.mark.parametrize("command", ["explain", "simulate"])
@@ -48,7 +49,7 @@ def test_shared_fault_is_quoted_and_no_node_is_added(command):
 
 def test_one_not_ready_node_still_allows_a_new_one():
     report = result("explain", [not_ready("n1"), m.node("n2", cpu=500)], m.pod("web", m.pod_spec(1000)))
-    assert "new-node" in {change["kind"] for fix in report["suggestions"] for change in fix["changes"]}
+    assert "new-node" in {kind for fix in workload_fixes(report) for kind in fix["kinds"]}
 
 
 def pending_replica(spec, **fields):

@@ -3,6 +3,7 @@
 import json
 
 from tests.support import cli, karpenter
+from tests.support.report_fixes import workload_fixes
 
 
 def test_autoscaler_fix_has_the_cost_from_the_file(tmp_path):
@@ -14,4 +15,4 @@ def test_autoscaler_fix_has_the_cost_from_the_file(tmp_path):
 
     report = cli.run("explain", *inputs, "--suggest", "--costs", str(costs), "-o", "json").report
 
-    assert report["suggestions"][0]["cost"] == 77
+    assert workload_fixes(report)[0]["placement"]["cost"] == 77

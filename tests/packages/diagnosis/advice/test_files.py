@@ -13,6 +13,7 @@ from kschedctl.objects.patches.json_patch import apply_patch
 from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.shared.inputs.pod_selection import request_for_existing, requests_from_manifests
 from tests.support.builders import node, pod
+from tests.support.report_fixes import added_nodes
 
 _SLICE = {
     "apiVersion": "resource.k8s.io/v1",
@@ -117,10 +118,10 @@ _WITH_CLAIMS = _workload(
 def test_applying_suggested_edits_to_files_makes_the_pod_schedulable(tmp_path, cluster, asked, expected):
     files = {"cluster.json": cluster, "asked.json": asked}
     result = _explained(tmp_path / "before", files)
-    assert expected in [fix.text for fix in result.suggestions]
-    for number, fix in enumerate(result.suggestions):
+    assert expected in [fix.steps[0].text for fix in result.fixes_for_workload]
+    for number, fix in enumerate(result.fixes_for_workload):
         answer = _explained(tmp_path / str(number), _apply_edits(files, fix, tmp_path / "before"))
-        assert answer.selected_node == fix.node, fix.text
+        assert answer.selected_node == fix.placement.node, fix.text
 
 
 def test_fix_to_a_resource_claim_template_recreates_the_existing_pod(tmp_path):
@@ -140,11 +141,12 @@ def test_fix_to_a_resource_claim_template_recreates_the_existing_pod(tmp_path):
     cluster = [node("n1"), _DEVICE_CLASS, _SLICE, _TEMPLATE, claim, waiting]
     (tmp_path / "cluster.json").write_text(json.dumps(_listed(cluster)))
     result = _existing(Cluster.load(str(tmp_path / "cluster.json")), "new")
-    fix = next(fix for fix in result.suggestions if "from 4 to 2" in fix.text)
-    assert fix.needs_new_pod
-    assert "kubectl get pod new -n default" in fix.commands[-1]
-    assert fix.commands[-1].endswith("| kubectl replace --force -f -")
-    files = _apply_edits({"cluster.json": cluster[:-2], "asked.json": [pod("new", **_WITH_DEVICES)]}, fix, tmp_path)
+    fix = next(fix for fix in result.fixes_for_workload if "from 4 to 2" in fix.text)
+    assert "kubectl get pod new -n default" in fix.steps[0].commands[-1]
+    assert fix.steps[0].commands[-1].endswith("| kubectl replace --force -f -")
+    (changed,) = _apply_edits({"cluster.json": cluster}, fix, tmp_path).values()
+    kept = [obj for obj in changed if obj["kind"] not in ("Pod", "ResourceClaim")]
+    files = {"cluster.json": kept, "asked.json": [pod("new", **_WITH_DEVICES)]}
     assert _explained(tmp_path / "after", files).selected_node == "n1"
 
 
@@ -156,15 +158,15 @@ def test_fix_for_a_replica_set_pod_patches_the_pod_template(tmp_path):
     waiting = pod("web-x", owner=owner, tolerations=[*added, {"key": "own", "operator": "Exists"}])
     cluster = [node("n1", taints=["a:NoSchedule"]), workload, waiting]
     (tmp_path / "cluster.json").write_text(json.dumps(_listed(cluster)))
-    fix = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions[0]
-    (edit,) = fix.changes[0].edits
-    assert (edit.target.kind, edit.patch[0]["path"]) == ("ReplicaSet", "/spec/template/spec/tolerations/-")
+    fix = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").fixes_for_workload[0]
+    (edit,) = (change for change in fix.changes if change.patch)
+    assert (edit.object.kind, edit.patch[0]["path"]) == ("ReplicaSet", "/spec/template/spec/tolerations/-")
 
     del workload["spec"]["template"]["spec"]["tolerations"]
     del waiting["spec"]["tolerations"][1]
     (tmp_path / "cluster.json").write_text(json.dumps(_listed(cluster)))
-    fix = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions[0]
-    (edit,) = fix.changes[0].edits
+    fix = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").fixes_for_workload[0]
+    (edit,) = (change for change in fix.changes if change.patch)
     assert edit.patch[0]["path"] == "/spec/template/spec/tolerations"
     assert isinstance(edit.patch[0]["value"], list)
 
@@ -189,8 +191,8 @@ def test_template_patch_is_valid_for_fields_defaulted_by_admission(tmp_path):
     }
     cluster = [node("n1", cpu="4"), urgent, defaults, workload, taker, waiting]
     (tmp_path / "cluster.json").write_text(json.dumps(_listed(cluster)))
-    result = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions
-    patches = {fix.changes[0].kind: fix.changes[0].edits[0].patch for fix in result if len(fix.changes) == 1}
+    result = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").fixes_for_workload
+    patches = {fix.kinds[0]: fix.changes[0].patch for fix in result if len(fix.kinds) == 1}
     assert patches["priority"] == [{"op": "add", "path": "/spec/template/spec/priorityClassName", "value": "urgent"}]
     (request,) = patches["request"]
     assert request["op"] == "add"
@@ -200,11 +202,11 @@ def test_template_patch_is_valid_for_fields_defaulted_by_admission(tmp_path):
 def test_multi_object_file_gets_an_edit_instead_of_a_command(tmp_path):
     objects = [_TEMPLATE, _workload("Deployment", pod=_WITH_DEVICES)]
     result = _explained(tmp_path, {"cluster.json": [node("n1"), _DEVICE_CLASS, _SLICE], "asked.json": objects})
-    fix = result.suggestions[0]
-    assert fix.commands == []
-    (edit,) = fix.changes[0].edits
+    fix = result.fixes_for_workload[0]
+    assert fix.steps[0].commands == []
+    (edit,) = fix.changes
     assert edit.file == str(tmp_path / "asked.json")
-    assert edit.words == ["spec.spec.devices.requests[0].exactly.count: 2"]
+    assert [(op["path"], op["value"]) for op in edit.patch] == [("/spec/spec/devices/requests/0/exactly/count", 2)]
 
 
 def _listed(objects):
@@ -223,18 +225,20 @@ def _existing(cluster, name):
     return explain_request(request_for_existing(cluster, name), FULL_LIMITS)
 
 
-def _apply_edits(files, suggestion, folder):
+def _apply_edits(files, fix, folder):
     """Apply a report's edits to the files."""
     result = {name: json.loads(json.dumps(objects)) for name, objects in files.items()}
-    for edit in (edit for change in suggestion.changes for edit in change.edits):
+    for edit in fix.changes:
         name = Path(edit.file).name if edit.file else "cluster.json"
         assert edit.file in (None, str(folder / name))
-        at = [i for i, obj in enumerate(result[name]) if _is(obj, edit.target)]
-        if edit.deleted:
+        at = [i for i, obj in enumerate(result[name]) if _is(obj, edit.object)]
+        if "delete" in edit.entry or "evict" in edit.entry:
             del result[name][at[0]]
-        if edit.added is not None:
-            result[name].append(edit.added)
-        if edit.patch:
+        elif "add-object" in edit.entry:
+            result[name].append(edit.entry["add-object"])
+        elif "add-node" in edit.entry:
+            result[name] += added_nodes(edit.entry["add-node"], result[name])
+        elif edit.patch:
             result[name][at[0]] = apply_patch(result[name][at[0]], edit.patch)
     return result
 

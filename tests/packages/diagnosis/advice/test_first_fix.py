@@ -11,6 +11,7 @@ from kschedctl.simulation.stages import BlockReason, Stage
 from tests.support import manifests as m
 from tests.support.builders import node
 from tests.support.causes import DATA, bound_claim, owned, result
+from tests.support.report_fixes import question_fixes, workload_fixes
 
 POOL = "eks.amazonaws.com/nodegroup"
 BURN_IN = "example.com/burn-in:NoSchedule"
@@ -23,10 +24,10 @@ def filler(host, cpu=3900, **fields):
 
 
 def fixes(ask, command, cluster, *release):
-    """Return the changes of each fix, best first."""
+    """Return the steps of each fix, best first."""
     _, report = ask(f"{command} -f r.json -c c.json", c=cluster, r=list(release))
     report = report.get("scenarios", [report])[0]
-    return [fix["changes"] for fix in report["suggestions" if command == "explain" else "remedies"]]
+    return [fix["steps"] for fix in (workload_fixes if command == "explain" else question_fixes)(report)]
 
 
 def kinds(changes):
@@ -116,7 +117,7 @@ def test_replacement_pods_do_not_make_an_empty_node_look_used(ask):
     web = m.pod_spec(1500, nodeName="a1", **m.zone_spread("web"))
     pods = [owned("web-0", web, "ReplicaSet", "web"), filler("a1", 100), filler("b1")]
     _, report = ask("drain a1 -c c.json", c=[node("a1", "a"), node("b1", "b", cpu="3900m"), node("x"), *pods])
-    assert kinds(report["remedies"][0]["changes"]) == ["label-node"]
+    assert kinds(question_fixes(report)[0]["steps"]) == ["label-node"]
 
 
 def test_plan_copies_neither_a_replaced_pool_nor_an_unreachable_zone():

@@ -8,6 +8,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.causes import DATA, NO_REQUESTS, bound_claim, run_with_fix
+from tests.support.report_fixes import question_fixes
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -41,8 +42,9 @@ def halted_rollout():
 def test_explain_asks_for_the_quota_that_completes_a_rollout():
     cluster = halted_rollout()
     report = run_with_fix("explain -A -o json", cluster).report
-    shortfall = next(item["shortfall"] for item in report.get("items", [report]) if item.get("shortfall"))
-    (change,) = shortfall["remedies"][0]["changes"]
+    item = next(item for item in report.get("items", [report]) if item.get("shortfall"))
+    shortfall = item["shortfall"]
+    (change,) = question_fixes(item)[0]["steps"]
     assert '"requests.cpu":"700m"' in change["commands"][0]
     assert "agent" in shortfall["remark"]
     assert run_with_fix("simulate --strict-caveats", cluster, [m.quota({"requests.cpu": "700m"})]).passed
@@ -147,5 +149,5 @@ def test_missing_default_class_is_the_cause(class_field, lacks_default):
 def test_quota_is_not_raised_for_a_pod_that_fits_no_node(cpu, too_large):
     refusal = f"exceeded quota: team, requested: requests.cpu={cpu}m, used: requests.cpu=0, limited: requests.cpu=400m"
     cluster = [*s.deployment("web", 1, m.pod_spec(cpu), failure=refusal), m.quota({"requests.cpu": "400m"})]
-    shortfall = run_with_fix("explain -A -o json", cluster).report["shortfall"]
-    assert (shortfall["tooLarge"], bool(shortfall["remedies"])) == (too_large, not too_large)
+    report = run_with_fix("explain -A -o json", cluster).report
+    assert (report["shortfall"]["tooLarge"], bool(question_fixes(report))) == (too_large, not too_large)

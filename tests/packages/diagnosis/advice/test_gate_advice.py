@@ -7,6 +7,7 @@ import pytest
 from tests.support import cli
 from tests.support.mutated_workloads import EKS, container, deployment, manifest, nodes, running
 from tests.support.own_formats import caveats, scenario
+from tests.support.report_fixes import is_complete, question_fixes, workload_fixes
 from tests.support.whatif import node, pod
 
 GATE = "gate s.json -c c.json"
@@ -91,10 +92,10 @@ def test_max_surge_is_not_suggested_on_eks(ask):
 def test_reported_simulate_flags_reproduce_the_survival_failure(ask, unit, mode):
     _, report = ask(GATE, s=scenario({"survives": {unit: 1}}, failMode=mode), c=[*nodes(), *FULL])
     (step,) = report["scenarios"][0]["expectations"][0]["nextSteps"]
-    assert report["scenarios"][0]["remedies"][0]["complete"]
+    assert is_complete(question_fixes(report["scenarios"][0])[0])
     code, simulation = ask(f"simulate -c c.json {step.rpartition(' with ')[2]}")
     assert code == 1
-    assert simulation["pending"][0]["suggestions"]
+    assert workload_fixes(simulation["pending"][0])
     assert ("--fail-mode unreachable" in step) == (mode == "unreachable")
 
 

@@ -6,6 +6,7 @@ from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, labeled, patched
 from tests.support.check_clusters import app
+from tests.support.report_fixes import question_fixes
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -53,7 +54,7 @@ def test_empty_volume_is_neither_safe_nor_ahead_of_the_pods_own(volumes, kind):
     cluster = [m.node("a1"), m.node("c1", tainted=True), *local_storage(*volumes)]
     report = Case("gate", cluster, [m.deployment("web", 1, s.with_pvc("data"))]).run().report
 
-    assert (report["scenarios"][0]["remedies"][0]["changes"][0]["kind"], report["fixes"][0]["risk"]) == (
+    assert (question_fixes(report["scenarios"][0])[0]["kinds"][0], report["fixes"][0]["risk"]) == (
         kind,
         "trade-off",
     )

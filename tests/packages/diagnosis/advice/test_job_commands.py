@@ -19,7 +19,9 @@ def test_job_template_fix_warns_of_lost_progress_and_has_no_command(tmp_path, on
     }
     path = tmp_path / "cluster.json"
     write_list(path, [only_node, job, pending])
-    suggestions = explain_existing(Cluster.load(str(path)), "report-x").suggestions
-    (fix,) = (s for s in suggestions if s.changes[0].edits[0].target.kind == "Job")
-    assert (fix.commands, fix.needs_new_pod) == ([], True)
-    assert "progress is lost" in fix.consequence
+    fixes = explain_existing(Cluster.load(str(path)), "report-x").fixes_for_workload
+    (fix,) = (fix for fix in fixes if "Job" in fix.steps[0].consequence)
+    (step,) = fix.steps
+    assert step.commands == []
+    assert {change.object.kind for change in fix.changes} <= {"Job"}
+    assert "progress is lost" in step.consequence

@@ -18,6 +18,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, container, labeled, patched, web
 from tests.support.check_clusters import app
+from tests.support.report_fixes import is_complete
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -135,7 +136,7 @@ def test_only_advice_sets_a_proof():
     root = Path(__file__).parents[4]
     texts = {path: path.read_text() for folder in ("kschedctl", "commands") for path in (root / folder).rglob("*.py")}
     setters = {
-        path.name
+        path.relative_to(root / "kschedctl").as_posix()
         for path, text in texts.items()
         if not path.is_relative_to(root / "kschedctl/diagnosis/advice") and ("Fix" in text or "proof" in text)
         for node in ast.walk(ast.parse(text))
@@ -147,26 +148,39 @@ def test_only_advice_sets_a_proof():
         )
     }
 
-    assert setters == {"stored.py"}
+    assert setters == {"writers/migration/fixes.py"}
 
 
 @pytest.mark.parametrize("proof", CASES)
-@pytest.mark.parametrize("emptied", [("remedies", "suggestions"), ("fixes",)], ids=["fixes", "older keys"])
-def test_next_step_is_printed_from_either_set_of_keys(proof, emptied):
-    def next_step(report):
-        Path("report.json").write_text(json.dumps(report))
-        return (
-            cli.run("view", "report.json", "-o", "wide", exit_codes=(0, 1))
-            .stdout.split("Next step")[1]
-            .split("\n\n")[0]
-        )
+def test_next_step_is_the_same_from_the_former_keys(proof):
+    def next_step(screen):
+        return screen.split("Next step")[1].split("\n\n")[0]
 
     report = CASES[proof][0].run().report
-    reduced = json.loads(
-        json.dumps(report), object_hook=lambda part: part | {key: [] for key in emptied if key in part}
-    )
+    Path("report.json").write_text(json.dumps(report))
+    expected = next_step(cli.run("view", "report.json", "-o", "wide", exit_codes=(0, 1)).stdout)
+    Path("report.json").write_text(json.dumps(json.loads(json.dumps(report), object_hook=with_former_keys)))
 
-    assert next_step(reduced) == next_step(report)
+    assert next_step(cli.run("view", "report.json", "-o", "wide", exit_codes=(0, 1)).stdout) == expected
+
+
+def with_former_keys(part):
+    """Move the fixes of a part of a report to the keys of earlier releases."""
+    if "fixes" not in part:
+        return part
+    if part.get("kind") == "Gate":
+        return part | {"fixes": []}
+    former = {"remedies": [], "suggestions": [], "fixes": [], "podFixes": []}
+    for fix in part.get("podFixes") or part["fixes"]:
+        shared = {key: fix[key] for key in ("dependsOnOrder", "mayBeRefused")}
+        if fix["scope"] == "question":
+            entry = {"changes": fix["steps"], "complete": is_complete(fix), "remaining": fix["remaining"]}
+            former["remedies"].append(shared | entry)
+        else:
+            changes = [{"kind": kind, "note": "", "edits": []} for kind in fix["kinds"]]
+            entry = {"changes": changes, "moves": [], "onePodOnly": fix["proof"] == "one-pod"}
+            former["suggestions"].append(shared | fix["steps"][0] | fix["placement"] | entry)
+    return part | former
 
 
 @pytest.mark.parametrize("proof", CASES)

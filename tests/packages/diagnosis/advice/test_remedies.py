@@ -14,21 +14,22 @@ from tests.support import cli
 from tests.support.builders import made, node
 from tests.support.mutated_workloads import FULL, PDB, POOL, apps, container, deployment, manifest, pool, running
 from tests.support.own_formats import scenario
+from tests.support.report_fixes import is_complete, question_fixes, workload_fixes
 
 SHOP = Path(__file__).parents[4] / "fixtures/release-shop"
 ZONE = "topology.kubernetes.io/zone"
 
 
-def remedies(report):
-    return report.get("scenarios", [report])[0]["remedies"]
+def fixes_of(report):
+    return question_fixes(report.get("scenarios", [report])[0])
 
 
-def kinds(remedy):
-    return sorted(change["kind"] for change in remedy["changes"])
+def kinds(fix):
+    return sorted(change["kind"] for change in fix["steps"])
 
 
-def added_nodes(remedy):
-    additions = [addition for change in remedy["changes"] for addition in change["nodes"]]
+def added_nodes(fix):
+    additions = [addition for change in fix["steps"] for addition in change["nodes"]]
     return [
         node(f"new-{index}-{copy}", addition["zone"], labels={POOL: "new"})
         for index, addition in enumerate(additions)
@@ -54,17 +55,17 @@ def added_nodes(remedy):
 def test_many_workloads_get_one_count_of_nodes_that_passes(ask, command, expectations, count):
     files = {"s": scenario(expectations)} if expectations else {}
     code, report = ask(f"{command} -c c.json", c=FULL, **files)
-    best = remedies(report)[0]
-    assert (code, best["complete"], kinds(best)) == (1, True, ["new-node"])
+    best = fixes_of(report)[0]
+    assert (code, is_complete(best), kinds(best)) == (1, True, ["new-node"])
     assert len(added_nodes(best)) == count
     code, report = ask(f"{command} -c c.json", c=[*FULL, *added_nodes(best)])
-    assert (code, remedies(report)) == (0, [])
+    assert (code, fixes_of(report)) == (0, [])
 
 
 def test_no_node_is_added_to_a_zone_that_is_evacuated(ask):
     cluster = [node("a", "zone-1"), node("b", "zone-1"), node("c", "zone-2"), *FULL[3:]]
     _, report = ask(f"drain {ZONE}=zone-1 -c c.json", c=cluster)
-    assert {new["metadata"]["labels"][ZONE] for new in added_nodes(remedies(report)[0])} == {"zone-2"}
+    assert {new["metadata"]["labels"][ZONE] for new in added_nodes(fixes_of(report)[0])} == {"zone-2"}
 
 
 def test_neither_gpu_nor_control_plane_nodes_are_added_for_ordinary_pods(ask):
@@ -73,34 +74,34 @@ def test_neither_gpu_nor_control_plane_nodes_are_added_for_ordinary_pods(ask):
         node("cp", cpu="64", taints=["node-role.kubernetes.io/control-plane:NoSchedule"]),
     ]
     _, report = ask("drain a b -c c.json", c=[*FULL, *others])
-    assert {addition["like"] for addition in remedies(report)[0]["changes"][0]["nodes"]} == {"a"}
+    assert {addition["like"] for addition in fixes_of(report)[0]["steps"][0]["nodes"]} == {"a"}
 
 
 def test_a_pdb_and_missing_capacity_are_fixed_together(ask):
     _, report = ask("drain a -c c.json", c=[*FULL, *apps({"web": "100m"}, "a"), PDB])
-    assert [(remedy["complete"], kinds(remedy)) for remedy in remedies(report)] == [(True, ["new-node", "scale-up"])]
+    assert [(is_complete(fix), kinds(fix)) for fix in fixes_of(report)] == [(True, ["new-node", "scale-up"])]
 
 
 def test_a_quota_is_raised_as_far_as_the_whole_rollout_needs(ask):
     quota = manifest("v1", "ResourceQuota", "team", hard={"requests.cpu": "3"})
     release = [deployment(3, cpu="2")]
     _, report = ask("simulate -f r.json -c c.json", c=[*pool(cpu="16"), *apps({"web": "1"}), quota], r=release)
-    best = remedies(report)[0]
-    assert (best["complete"], kinds(best)) == (True, ["quota"])
-    quota["spec"]["hard"] |= json.loads(shlex.split(best["changes"][0]["commands"][0])[-1])["spec"]["hard"]
+    best = fixes_of(report)[0]
+    assert (is_complete(best), kinds(best)) == (True, ["quota"])
+    quota["spec"]["hard"] |= json.loads(shlex.split(best["steps"][0]["commands"][0])[-1])["spec"]["hard"]
     assert ask("simulate -f r.json -c c.json", c=[*pool(cpu="16"), *apps({"web": "1"}), quota])[0] == 0
 
 
 def test_a_fix_names_the_workloads_that_it_does_not_help(ask):
     release = [deployment(3, "small", cpu="1"), deployment(1, "huge", cpu="64")]
     _, report = ask("simulate -f r.json -c c.json", c=FULL, r=release)
-    assert [(remedy["complete"], remedy["remaining"]) for remedy in remedies(report)] == [(False, ["Deployment/huge"])]
+    assert [(is_complete(fix), fix["remaining"]) for fix in fixes_of(report)] == [(False, ["Deployment/huge"])]
 
 
 def test_a_misspelled_selector_is_corrected_instead_of_adding_nodes(ask):
     release = [deployment(1, "api", cpu="100m", pod={"nodeSelector": {POOL: "general-purpse"}})]
     _, report = ask("simulate -f r.json -c c.json", c=[*pool(name="general-purpose"), *FULL[3:]], r=release)
-    assert (remedies(report)[0]["complete"], kinds(remedies(report)[0])) == (True, ["typo"])
+    assert (is_complete(fixes_of(report)[0]), kinds(fixes_of(report)[0])) == (True, ["typo"])
 
 
 def test_nodes_are_added_so_that_a_release_preempts_nothing(ask):
@@ -113,35 +114,35 @@ def test_nodes_are_added_so_that_a_release_preempts_nothing(ask):
     _, report = ask(
         "gate s.json -f r.json -c c.json", c=[*pool(), *batch, urgent], r=release, s=scenario({"noPreemption": True})
     )
-    assert (remedies(report)[0]["complete"], len(added_nodes(remedies(report)[0]))) == (True, 1)
+    assert (is_complete(fixes_of(report)[0]), len(added_nodes(fixes_of(report)[0]))) == (True, 1)
 
 
 @pytest.mark.parametrize("pod", [{"nodeSelector": {"disk": "none"}}, {"containers": [container(cpu="99")]}])
 def test_no_surge_is_not_suggested_for_a_rollout_that_it_leaves_stuck(ask, pod):
     _, report = ask("simulate -f r.json -c c.json", c=[*pool(), *apps({"web": "1"})], r=[deployment(3, pod=pod)])
-    assert "rollout" not in [kind for remedy in remedies(report) for kind in kinds(remedy)]
+    assert "rollout" not in [kind for fix in fixes_of(report) for kind in kinds(fix)]
 
 
 def test_no_node_is_added_to_a_failed_zone(ask):
     pinned = running("a", "db", template={"nodeSelector": {ZONE: "zone-a"}, "containers": [container(cpu="1m")]})
     _, report = ask(f"simulate --fail-domain {ZONE}=zone-a -c c.json", c=[*FULL, *pinned])
-    (remedy,) = remedies(report)
-    assert (remedy["remaining"], kinds(remedy)) == ([], ["new-node", "selector-drop"])
+    (fix,) = fixes_of(report)
+    assert (fix["remaining"], kinds(fix)) == ([], ["new-node", "selector-drop"])
     (pinned_group,) = (group for group in report["pending"] if group["workload"] == "Deployment/db")
-    assert [suggestion["nodes"] for suggestion in pinned_group["suggestions"]] == [["b", "c"]]
-    assert "zone-a" not in {new["metadata"]["labels"][ZONE] for new in added_nodes(remedy)}
+    assert [fix["placement"]["nodes"] for fix in workload_fixes(pinned_group)] == [["b", "c"]]
+    assert "zone-a" not in {new["metadata"]["labels"][ZONE] for new in added_nodes(fix)}
 
 
 def test_idle_cordoned_nodes_come_before_new_ones(ask):
     _, report = ask("drain a -c c.json", c=[*FULL, *pool("d", cordoned=True)])
-    assert [kinds(remedy) for remedy in remedies(report)] == [["uncordon"], ["new-node"]]
+    assert [kinds(fix) for fix in fixes_of(report)] == [["uncordon"], ["new-node"]]
 
 
 def test_pods_leave_a_pool_that_is_emptied(ask):
     template = {"nodeSelector": {POOL: "apps-blue"}, "containers": [container()]}
     cluster = [*pool("ab", "apps-blue"), *pool("cd", "apps-green"), *running("ab", template=template)]
     _, report = ask(f"drain {POOL}=apps-blue -c c.json", c=cluster)
-    assert [(remedy["complete"], kinds(remedy)) for remedy in remedies(report)] == [(True, ["selector-relax"])]
+    assert [(is_complete(fix), kinds(fix)) for fix in fixes_of(report)] == [(True, ["selector-relax"])]
 
 
 def test_explain_gives_one_step_for_the_workloads_with_one_cause(ask):
@@ -153,20 +154,20 @@ def test_explain_gives_one_step_for_the_workloads_with_one_cause(ask):
 def test_the_same_correction_of_several_workloads_is_one_change(ask):
     release = [deployment(1, name, cpu="1m", pod={"nodeSelector": {POOL: "general-purpse"}}) for name in "xy"]
     _, report = ask("simulate -f r.json -c c.json", c=pool(name="general-purpose"), r=release)
-    assert (remedies(report)[0]["complete"], kinds(remedies(report)[0])) == (True, ["typo"])
+    assert (is_complete(fixes_of(report)[0]), kinds(fixes_of(report)[0])) == (True, ["typo"])
 
 
 def test_a_rollout_that_lacks_only_its_surge_is_not_given_a_node_first(ask):
     cluster = [*pool(), *apps({"web": "3"})]
     _, report = ask("simulate -f r.json -c c.json", c=cluster, r=[deployment(3, cpu="3100m")])
-    assert [kinds(remedy) for remedy in remedies(report)][:2] == [["rollout"], ["new-node"]]
+    assert [kinds(fix) for fix in fixes_of(report)][:2] == [["rollout"], ["new-node"]]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("change", ["-f {shop}/manifests --effects immediate", "--scale shop/StatefulSet/db=12"])
 def test_preempted_pods_and_replicas_with_new_claims_get_nodes(ask, change):
     _, report = ask(f"simulate -c {{shop}}/cluster.yaml {change}".format(shop=SHOP))
-    assert (remedies(report)[0]["complete"], kinds(remedies(report)[0])) == (True, ["new-node"])
+    assert (is_complete(fixes_of(report)[0]), kinds(fixes_of(report)[0])) == (True, ["new-node"])
 
 
 def test_a_patch_that_an_earlier_step_has_outdated_is_only_rejected():
@@ -178,7 +179,7 @@ def test_a_patch_that_an_earlier_step_has_outdated_is_only_rejected():
 def test_a_pod_without_a_controller_keeps_a_drain_fix_incomplete(ask):
     bare = {**FULL[-1], "metadata": {"name": "bare"}, "spec": {"nodeName": "a", "containers": [container(cpu="1m")]}}
     _, report = ask("drain a -c c.json", c=[*FULL, bare])
-    assert [remedy["complete"] for remedy in remedies(report)] == [False]
+    assert [is_complete(fix) for fix in fixes_of(report)] == [False]
 
 
 def test_plan_uses_the_types_of_the_nodes_without_a_catalogue(ask):

@@ -14,6 +14,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support.builders import node, pod
 from tests.support.input_files import write_list
+from tests.support.report_fixes import commands_of, is_complete, question_fixes, workload_fixes
 
 GPU = "nvidia.com/gpu"
 TWO_REPLICAS = "Scale Deployment shop/web to 2 replicas"
@@ -25,13 +26,13 @@ def fixes(in_tmp_path):
 
     def run(command, cluster, *manifests):
         report = cli.ask_json(f"{command} new.json" if manifests else command, cluster, new=list(manifests)).report
-        return [fix for part in (report, *report.get("pending", ())) for fix in part.get("suggestions", ())]
+        return [fix for part in (report, *report.get("pending", ())) for fix in workload_fixes(part)]
 
     return run
 
 
 def texts(fixes):
-    return [fix["text"] for fix in fixes]
+    return [step["text"] for fix in fixes for step in fix["steps"]]
 
 
 def deployed(name, cpu, *nodes, kind="Deployment", **metadata):
@@ -69,8 +70,8 @@ def test_disruptive_fixes_need_the_suggest_flag_and_come_last(fixes, taint):
     assert texts(fixes("explain", cluster, pod("new", cpu="2"))) == ["Add 1 node like n1 (4 cpu, 8Gi)"]
     first, *others = fixes("explain --suggest", cluster, pod("new", cpu="2"))
     assert first["risk"] == "safe"
-    assert {fix["changes"][0]["kind"] for fix in others} == {"toleration", "taint", "request", "evict"}
-    assert all(fix["risk"] == "disruptive" and fix["consequence"] for fix in others)
+    assert {fix["kinds"][0] for fix in others} == {"toleration", "taint", "request", "evict"}
+    assert all(fix["risk"] == "disruptive" and fix["steps"][0]["consequence"] for fix in others)
 
 
 @pytest.mark.parametrize(
@@ -145,26 +146,26 @@ def test_provider_managed_node_label_is_never_edited(fixes, key):
 @pytest.mark.parametrize("build", [m.deployment, m.stateful_set])
 def test_add_nodes_fix_covers_all_replicas(fixes, command, build):
     (fix,) = fixes(command, [m.node("a"), *deployed("busy", 4000, "a")], build("web", 9, m.pod_spec(2000)))
-    assert (fix["text"], fix["remaining"]) == ("Add 5 nodes to pool general (4 cpu, 15.3Gi)", 0)
+    assert (texts([fix]), fix["removesCause"]) == (["Add 5 nodes to pool general (4 cpu, 15.3Gi)"], True)
 
 
 def test_quota_that_blocks_other_replicas_is_reported(fixes):
     cluster = [node("a", cordoned=True), m.quota({"pods": "1"})]
     fix = fixes("simulate", cluster, m.deployment("web", 3, m.pod_spec(100)))[0]
-    assert "leaves 2 replicas waiting for ResourceQuota shop/team" in fix["consequence"]
+    assert "leaves 2 replicas waiting for ResourceQuota shop/team" in fix["steps"][0]["consequence"]
 
 
 def test_template_change_includes_the_strategy_that_its_rollout_needs(fixes):
     cluster = [m.node("a", cpu=3200), *deployed("web", 1100, "a", "a", "")]
     fix = fixes("explain pod/web-2 -n shop", cluster)[-1]
-    assert fix["text"] == "Lower the cpu request to 1 and set maxSurge: 0 and maxUnavailable: 1"
-    assert "restarts 2 pods" in fix["consequence"]
+    assert fix["steps"][0]["text"] == "Lower the cpu request to 1 and set maxSurge: 0 and maxUnavailable: 1"
+    assert "restarts 2 pods" in fix["steps"][0]["consequence"]
 
 
 def test_request_that_fits_only_one_replica_is_not_suggested(fixes):
     cluster = [m.node("a", cpu=1900), *deployed("web", 2000, "", "")]
-    suggestions = fixes("explain pod/web-0 -n shop --suggest", cluster)
-    assert not any("request" in text for text in texts(suggestions))
+    offered = fixes("explain pod/web-0 -n shop --suggest", cluster)
+    assert not any("request" in text for text in texts(offered))
 
 
 @pytest.mark.parametrize("command", ["explain", "simulate"])
@@ -187,7 +188,7 @@ def test_no_fix_violates_a_pdb(fixes, minimum, offered):
         m.pdb("api", minAvailable=minimum),
         m.priority_class("high", 9),
     ]
-    kinds = {fix["changes"][0]["kind"] for fix in fixes("explain --suggest", cluster, pod("p", cpu="4"))}
+    kinds = {fix["kinds"][0] for fix in fixes("explain --suggest", cluster, pod("p", cpu="4"))}
     assert kinds - {"new-node", "request"} == ({"move", "scale-down", "priority"} if offered else set())
 
 
@@ -225,7 +226,8 @@ def test_fix_names_the_helm_release_argo_app_or_operator_to_change(fixes, metada
     fix, _larger_node = fixes(
         "explain pod/db-0 -n shop", [m.node("a"), *deployed("db", 4200, "", kind="StatefulSet", **metadata)]
     )
-    assert (fix["changeIn"], len(fix["commands"])) == (place, commands)
+    assert place in fix["steps"][0]["consequence"]
+    assert len(commands_of(fix)) == commands
 
 
 @pytest.mark.parametrize(
@@ -266,14 +268,14 @@ def test_pdb_is_loosened_only_with_a_second_replica(fixes, nodes, rule, maximum,
     cluster = [m.node("a"), m.node("b"), *deployed("web", 500, *nodes), m.pdb("web", **rule), *hpas]
     (fix,) = fixes("drain a", cluster)
     written = {}
-    for word in shlex.split(fix["commands"][0]):
+    for word in shlex.split(commands_of(fix)[0]):
         if word.startswith("{"):
             written |= json.loads(word)["spec"]
         elif word.startswith("--replicas="):
             written["replicas"] = int(word.partition("=")[2])
     assert written == expected
-    (remedy, *_) = cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report["remedies"]
-    assert remedy["complete"]
+    (fix, *_) = question_fixes(cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report)
+    assert is_complete(fix)
 
 
 @pytest.mark.parametrize(("minimum", "nodes", "is_unknown"), [(1, "a", True), (2, "a", False), (1, "ab", False)])
@@ -296,15 +298,15 @@ def test_drain_that_needs_replicas_above_the_hpa_minimum_is_unknown(fixes, minim
 def test_second_replica_comes_with_what_it_needs(fixes, others, minimum, expected):
     cluster = [m.node("a"), *others, *deployed("web", 500, "a"), m.pdb("web", minAvailable=minimum)]
     assert fixes("drain a", cluster) == []
-    (remedy, *_) = cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report["remedies"]
-    assert (remedy["complete"], {change["kind"] for change in remedy["changes"]}) == (True, expected)
+    (fix, *_) = question_fixes(cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report)
+    assert (is_complete(fix), {change["kind"] for change in fix["steps"]}) == (True, expected)
 
 
 def test_second_replica_that_can_never_run_is_not_suggested(fixes):
     web = deployed("web", 500, "a")
     web[0]["spec"]["template"]["spec"]["nodeSelector"] = web[1]["spec"]["nodeSelector"] = {m.HOSTNAME: "a"}
     assert fixes("drain a", [m.node("a"), m.node("b"), *web, m.pdb("web", minAvailable=1)]) == []
-    assert cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report["remedies"] == []
+    assert question_fixes(cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report) == []
 
 
 @pytest.mark.parametrize(("zone", "is_offered"), [("0", False), ("westeurope-2", True)])
@@ -313,21 +315,22 @@ def test_no_node_is_added_in_an_azure_fault_domain(fixes, zone, is_offered):
     for aks_node in nodes:
         aks_node["metadata"]["labels"]["kubernetes.azure.com/cluster"] = "c"
     fixes("simulate", nodes, m.deployment("web", 2, m.pod_spec(100, **m.zone_spread("web"))))
-    remedies = cli.run("simulate", "new.json", "-c", "cluster.json", "-o", "json").report["remedies"]
-    assert any(change["kind"] == "new-node" for remedy in remedies for change in remedy["changes"]) == is_offered
+    offered = question_fixes(cli.run("simulate", "new.json", "-c", "cluster.json", "-o", "json").report)
+    assert any(change["kind"] == "new-node" for fix in offered for change in fix["steps"]) == is_offered
 
 
 def test_simulated_manifest_is_patched_in_its_file(fixes):
     fix, _larger_node = fixes("simulate", [m.node("a")], m.deployment("web", 1, m.pod_spec(4200)))
-    assert [command.split()[:5] for command in fix["commands"]] == [["kubectl", "patch", "--local", "-f", "new.json"]]
+    assert [command.split()[:5] for command in commands_of(fix)] == [["kubectl", "patch", "--local", "-f", "new.json"]]
 
 
 def test_piped_manifest_gets_an_edit_instead_of_a_command(tmp_path):
     (tmp_path / "c.json").write_text(json.dumps(m.node("a")))
     stdin = io.BytesIO(json.dumps(pod("p", cpu="4200m")).encode())
-    fix, _larger_node = explain(Cluster.load(str(tmp_path / "c.json")), "-", stdin=stdin)[0].suggestions
-    assert fix.commands == []
-    assert fix.changes[0].edits[0].words == ['spec.containers[0].resources.requests.cpu: "3600m"']
+    fix, _larger_node = explain(Cluster.load(str(tmp_path / "c.json")), "-", stdin=stdin)[0].fixes_for_workload
+    assert fix.steps[0].commands == []
+    (edit,) = fix.changes[0].patch
+    assert (edit["path"], edit["value"]) == ("/spec/containers/0/resources/requests/cpu", "3600m")
 
 
 def test_object_names_are_shell_quoted_in_kubectl_commands():
@@ -338,8 +341,8 @@ def test_object_names_are_shell_quoted_in_kubectl_commands():
 def test_misspelled_priority_class_suggests_the_correct_name(tmp_path):
     write_list(tmp_path / "c.json", [m.node("a"), m.priority_class("urgent", 9)])
     stdin = io.BytesIO(json.dumps(pod("p", priorityClassName="urgnt")).encode())
-    (fix,) = explain(Cluster.load(str(tmp_path / "c.json")), "-", stdin=stdin)[0].suggestions
-    assert fix.text == "Change priorityClassName from urgnt to urgent"
+    (fix,) = explain(Cluster.load(str(tmp_path / "c.json")), "-", stdin=stdin)[0].fixes_for_workload
+    assert fix.steps[0].text == "Change priorityClassName from urgnt to urgent"
 
 
 def test_template_change_under_the_recreate_strategy_is_disruptive(fixes):
@@ -349,7 +352,7 @@ def test_template_change_under_the_recreate_strategy_is_disruptive(fixes):
     assert texts(fixes("explain pod/web-2 -n shop", cluster)) == ["Add 1 node to pool general (3200m cpu, 15.3Gi)"]
     assert (
         "Every ready pod of shop/web would stop"
-        in fixes("explain pod/web-2 -n shop --suggest", cluster)[-1]["consequence"]
+        in fixes("explain pod/web-2 -n shop --suggest", cluster)[-1]["steps"][0]["consequence"]
     )
 
 
@@ -367,13 +370,13 @@ def shown(fixes):
 
 
 @pytest.fixture
-def remedies(fixes):
-    """Return whether each remedy is complete, and its changes."""
+def whole_fixes(fixes):
+    """Return whether each fix is complete, and its steps."""
 
     def run(command, cluster, *manifests):
         fixes(command, cluster, *manifests)
         report = cli.run(*command.split(), *["new.json"] * bool(manifests), "-c", "cluster.json", "-o", "json").report
-        return [(remedy["complete"], texts(remedy["changes"])) for remedy in report["remedies"]]
+        return [(is_complete(fix), texts([fix])) for fix in question_fixes(report)]
 
     return run
 
@@ -406,12 +409,12 @@ def test_next_step_advice_is_shown_if_no_safe_fix_exists(shown, command, cluster
     assert step in output.partition("Next step:")[2]
 
 
-def test_node_that_is_out_of_service_is_replaced(shown, remedies):
+def test_node_that_is_out_of_service_is_replaced(shown, whole_fixes):
     cluster = [node("a", taints=["karpenter.sh/disrupted:NoSchedule"])]
     new = m.pod("p", m.pod_spec(100))
     output = shown("explain", cluster, new)
     assert "add 1 node like a" in output.partition("Next step (tested):")[2]
-    assert remedies("simulate", cluster, new) == [(True, ["Add 1 node like a (4 cpu, 8Gi)"])]
+    assert whole_fixes("simulate", cluster, new) == [(True, ["Add 1 node like a (4 cpu, 8Gi)"])]
 
 
 def test_freeing_a_gpu_follows_the_verified_gpu_node(shown):
@@ -421,10 +424,10 @@ def test_freeing_a_gpu_follows_the_verified_gpu_node(shown):
     assert f"Or free 1 {GPU} on a: ask the owner of default/busy" in output
 
 
-def test_drain_of_a_pool_has_a_remedy_for_pods_without_a_node_selector(remedies):
+def test_drain_of_a_pool_has_a_fix_for_pods_without_a_node_selector(whole_fixes):
     nodes = [node(name, labels={"pool": name[:3]}) for name in ("old1", "old2", "new1")]
     cluster = [*nodes, *deployed("web", 3000, "old1", "old2", "new1")]
-    assert remedies("drain old1 old2", cluster)[0] == (True, ["Add 2 nodes to pool new (4 cpu, 8Gi)"])
+    assert whole_fixes("drain old1 old2", cluster)[0] == (True, ["Add 2 nodes to pool new (4 cpu, 8Gi)"])
 
 
 def test_no_node_is_added_in_an_evacuated_zone(fixes):
@@ -460,9 +463,9 @@ def test_fix_verified_for_only_one_pod_says_so(shown):
     ("manifests", "count"),
     [([m.deployment("web", 300, m.pod_spec(4000))], 300), ([pod(name, cpu="4") for name in "xyz"], 3)],
 )
-def test_simulate_adds_nodes_for_all_pods(remedies, manifests, count):
+def test_simulate_adds_nodes_for_all_pods(whole_fixes, manifests, count):
     cluster = [m.node("a"), pod("busy", "a", cpu="4")]
-    assert remedies("simulate", cluster, *manifests) == [
+    assert whole_fixes("simulate", cluster, *manifests) == [
         (True, [f"Add {count} nodes to pool general (4 cpu, 15.3Gi)"])
     ]
 
@@ -486,5 +489,5 @@ def test_drain_groups_workloads_with_the_same_reason_unless_wide(shown):
 
 def test_no_eviction_if_the_replacement_returns_to_the_node(fixes):
     cluster = [m.node("a", cpu=2000), m.node("b", cpu=1000), *deployed("api", 1000, "a")]
-    kinds = [fix["changes"][0]["kind"] for fix in fixes("explain --suggest", cluster, pod("p", cpu="2"))]
+    kinds = [fix["kinds"][0] for fix in fixes("explain --suggest", cluster, pod("p", cpu="2"))]
     assert kinds == ["new-node", "request"]

@@ -19,6 +19,7 @@ from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.mutated_workloads import FULL, PDB, apps, pool
 from tests.support.own_formats import scenario
+from tests.support.report_fixes import question_fixes
 
 AUTOSCALING = Path(__file__).parents[4] / "fixtures/autoscaling"
 CATALOGUE = AUTOSCALING.parent / "plan/one-shape.yaml"
@@ -101,14 +102,14 @@ def test_one_step_corrects_the_same_setting_in_all_workloads(ask):
     other = m.deployment("other", 1, m.pod_spec(100, nodeSelector={"pool": "General"}))
     fix = first_fix(ask, "simulate -c c.json -f r.json", c=NODES, r=[*same, other])
     assert len(fix["helps"]) == len(fix["changes"]) == 16
-    assert len(ask("simulate -c c.json -f r.json")[1]["remedies"][0]["changes"]) == 2
+    assert len(question_fixes(ask("simulate -c c.json -f r.json")[1])[0]["steps"]) == 2
 
 
 def test_fix_that_helps_no_blocked_workload_is_not_shown(ask):
     code, report = ask(
         "simulate -c c.json -f r.json", c=[*NODES, QUOTA], r=[m.deployment("web", 1, m.pod_spec(600_000))]
     )
-    assert (code, report["fixes"], report["remedies"]) == (1, [], [])
+    assert (code, report["fixes"]) == (1, [])
 
 
 def test_candidate_that_cannot_be_applied_is_a_warning(ask, monkeypatch):

@@ -5,6 +5,7 @@ import pytest
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.causes import run_with_fix
+from tests.support.report_fixes import is_complete, question_fixes
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -113,9 +114,9 @@ def test_fix_for_an_unbound_pvc_changes_its_template_too():
     ]
     cluster = [db, s.pod("db-0", db, on="", spec=s.with_pvc("data-db-0")), s.pvc("data-db-0"), storage_class, *volumes]
     cluster[1]["metadata"]["ownerReferences"][0]["uid"] = "db"
-    remedy = run_with_fix("simulate -o json", cluster).report["remedies"][0]
-    assert (remedy["complete"], [change["kind"] for change in remedy["changes"]]) == (True, ["claim"])
-    (command,) = remedy["changes"][0]["commands"]  # one chain, because the PVC alone must not be recreated
+    fix = question_fixes(run_with_fix("simulate -o json", cluster).report)[0]
+    assert (is_complete(fix), [change["kind"] for change in fix["steps"]]) == (True, ["claim"])
+    (command,) = fix["steps"][0]["commands"]  # one chain, because the PVC alone must not be recreated
     assert command.index("--cascade=orphan -f - && ") < command.index("delete pvc data-db-0")
 
 
@@ -132,10 +133,8 @@ def running_gateway(port=1883):
 
 @pytest.mark.parametrize(("port", "risk"), [(1883, "trade-off"), (0, "safe")])
 def test_new_node_is_a_trade_off_if_a_host_port_moves(port, risk):
-    remedies = run_with_fix("simulate -o json", running_gateway(port), [gateway(3100, port)]).report["remedies"]
-    assert [change["risk"] for remedy in remedies for change in remedy["changes"] if change["kind"] == "new-node"] == [
-        risk
-    ]
+    fixes = question_fixes(run_with_fix("simulate -o json", running_gateway(port), [gateway(3100, port)]).report)
+    assert [change["risk"] for fix in fixes for change in fix["steps"] if change["kind"] == "new-node"] == [risk]
 
 
 def test_strategy_that_resumes_a_rollout_is_a_change():
@@ -152,5 +151,5 @@ def test_priority_that_schedules_every_pod_leaves_no_workload_behind():
     web = s.deployment("web", 1, m.pod_spec(3950))
     cluster = [m.priority_class("agents", 1000), m.node("b1", cpu=8000), *web, s.pod("web-abc-1", web[1])]
     report = run_with_fix("gate -o json", cluster, [m.workload("DaemonSet", "agent", m.pod_spec(200))]).report
-    remedy = report["scenarios"][0]["remedies"][0]
-    assert (remedy["changes"][0]["kind"], remedy["complete"], remedy["remaining"]) == ("priority", False, [])
+    fix = question_fixes(report["scenarios"][0])[0]
+    assert (fix["steps"][0]["kind"], is_complete(fix), fix["remaining"]) == ("priority", False, [])

@@ -5,6 +5,7 @@ import pytest
 from tests.support import manifests as m
 from tests.support.findings import BASE, NODES, SPEC, YES, outcome, report_of
 from tests.support.references import critical_quota
+from tests.support.report_fixes import is_complete, question_fixes
 from tests.support.running_workloads import running
 
 RESOURCE = "probes.acme.io/java"
@@ -42,6 +43,6 @@ def test_daemon_set_that_its_old_pods_block_gets_a_verified_strategy(run_on, que
     release = m.workload("DaemonSet", "acme-agent", m.pod_spec(600))
     release["spec"]["updateStrategy"] = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
     code, report = report_of(run_on, question, [*BASE, m.quota({"pods": "3"}), *agent(SPEC, 2)], [release])
-    remedies = report.get("scenarios", [report])[0]["remedies"]
+    fixes = question_fixes(report.get("scenarios", [report])[0])
     assert code == 1
-    assert any(remedy["complete"] and remedy["changes"][0]["kind"] == "rollout" for remedy in remedies)
+    assert any(is_complete(fix) and fix["steps"][0]["kind"] == "rollout" for fix in fixes)

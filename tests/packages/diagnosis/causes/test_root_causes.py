@@ -8,6 +8,7 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCod
 from kschedctl.diagnosis.causes.filter_wording import WORDING
 from tests.support import manifests as m
 from tests.support.causes import DATA, GPU, NO_REQUESTS, bound_claim, gpu_spec, owned, result, run
+from tests.support.report_fixes import workload_fixes
 from tests.support.screen_laws import assert_fits
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -59,9 +60,9 @@ def test_stuck_pod_is_deleted_only_if_its_replacement_fits(command, cpu, partiti
     stateful_set = m.stateful_set("db", 1, m.pod_spec(cpu), updateStrategy=strategy)
     stuck_pod = owned("db-0", m.pod_spec(9000), "StatefulSet", "db", **{"controller-revision-hash": "db-1"})
     part = result(command, [*NODES, stateful_set | {"status": {"updateRevision": "db-2"}}, stuck_pod])
-    edits = [edit for fix in part["suggestions"] for change in fix["changes"] for edit in change["edits"]]
+    entries = [change["entry"] for fix in workload_fixes(part) for change in fix["changes"]]
     assert (part["cause"]["code"] == "OldRevision") == is_old
-    assert sum(edit["deleted"] for edit in edits) == is_old
+    assert sum("delete" in entry or "evict" in entry for entry in entries) == is_old
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -74,7 +75,7 @@ def test_daemon_set_pod_on_a_full_node_gets_a_priority(command):
     ]
     part = result(command, cluster)
     assert part["cause"]["object"]["kind"] == "DaemonSet"
-    assert [change["kind"] for change in part["suggestions"][0]["changes"]] == ["priority"]
+    assert workload_fixes(part)[0]["kinds"] == ["priority"]
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -109,7 +110,7 @@ def test_hook_that_needs_a_later_pvc_is_a_fault_of_order(in_release):
     claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
     part = result("simulate", [*NODES, m.storage_class()], hook, m.pod("web", m.pod_spec(100)), *[claim] * in_release)
     assert (part["cause"]["code"] == "ReleaseOrder") == in_release
-    assert bool(part["suggestions"]) != in_release
+    assert bool(workload_fixes(part)) != in_release
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -217,8 +218,8 @@ def test_pod_that_selects_a_tainted_architecture_gets_the_toleration():
     arm = labeled_node("arm", **{"kubernetes.io/arch": "arm64"})
     arm["spec"] = {"taints": [{"key": "arch", "value": "arm64", "effect": "NoSchedule"}]}
     pod = m.pod("app", m.pod_spec(100, nodeSelector={"kubernetes.io/arch": "arm64"}))
-    fix = result("explain", [*NODES, arm], pod)["suggestions"][0]
-    assert (fix["changes"][0]["kind"], fix["risk"]) == ("toleration", "trade-off")
+    fix = workload_fixes(result("explain", [*NODES, arm], pod))[0]
+    assert (fix["kinds"][0], fix["risk"]) == ("toleration", "trade-off")
 
 
 @pytest.mark.parametrize("command", COMMANDS)

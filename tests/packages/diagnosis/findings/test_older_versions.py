@@ -77,7 +77,7 @@ def outcome(command, version, cluster, release=(), **files):
     flags = ["--strict-caveats", "--no-fixes", *(["--kubernetes-version", version] if version else [])]
     result = cli.ask_json(command, cluster, release, *flags, exit_codes=cli.ANY_VERDICT, **files)
     report = result.report["scenarios"][0]["simulation"] if command.startswith("gate") else result.report
-    doubts = [caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]]
+    doubts = [caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["weight"] != "note"]
     return result.exit_code, sum("version" in code for code in doubts)
 
 

@@ -18,7 +18,7 @@ ROOM = "fixtures/gate-release/room.yaml"
 
 def test_caveat_shared_by_scenarios_is_printed_once(monkeypatch):
     monkeypatch.chdir(ROOT)
-    caveat = Caveat(code="kind-missing", message="no CSINode in the input", may_change_answer=True)
+    caveat = Caveat(code="kind-missing", message="no CSINode in the input", weight="unknown")
     report = gate([ROOM], lambda paths: Cluster.load(*paths))
     scenarios = []
     for scenario in report.scenarios * 2:

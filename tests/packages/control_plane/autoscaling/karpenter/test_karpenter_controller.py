@@ -155,7 +155,7 @@ def test_unknown_attachment_limit_is_a_caveat_with_many_volumes(simulate):
 def test_missing_daemon_sets_are_a_caveat(simulate):
     agent = pod("agent-a", "a", owner=controlled("DaemonSet", "agent"))
     report = simulate([pool(), node_class(), agent], web(), types=EC2_TYPES)
-    assert any("DaemonSet" in c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
+    assert any("DaemonSet" in c["message"] for c in report["cluster"]["caveats"] if c["weight"] != "note")
 
 
 def test_complete_instance_type_list_reports_huge_pod_as_incompatible(simulate):
@@ -228,7 +228,7 @@ CAVEATS = {
 @pytest.mark.parametrize("subject", CAVEATS)
 def test_unmodeled_karpenter_feature_is_a_caveat_affecting_the_result(simulate, subject):
     report = simulate(CAVEATS[subject], web())
-    (message,) = (c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
+    (message,) = (c["message"] for c in report["cluster"]["caveats"] if c["weight"] != "note")
     assert counts(report) == (1, 0)
     assert subject in message
 

@@ -164,7 +164,7 @@ def _explained_with(tmp_path, plugin, objects):
 
 def test_eviction_is_suggested_if_a_custom_filter_rejects_due_to_pods(tmp_path):
     report = _explained_with(tmp_path, Alone, [node("a"), pod("q", "a")])
-    assert "Evict default/q from a" in [item.text for item in report.suggestions]
+    assert "Evict default/q from a" in [fix.steps[0].text for fix in report.fixes_for_workload]
 
 
 def test_custom_pre_filter_explains_which_nodes_it_allows(tmp_path):

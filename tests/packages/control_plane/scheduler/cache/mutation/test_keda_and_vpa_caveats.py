@@ -7,7 +7,7 @@ from tests.support.whatif import OTHER
 
 
 def counting(report, code):
-    return [caveat["mayChangeAnswer"] for caveat in report["cluster"]["caveats"] if caveat["code"] == code]
+    return [caveat["weight"] != "note" for caveat in report["cluster"]["caveats"] if caveat["code"] == code]
 
 
 @pytest.mark.parametrize(

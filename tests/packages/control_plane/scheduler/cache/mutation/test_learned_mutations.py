@@ -17,6 +17,7 @@ from tests.support.mutated_workloads import (
     vpa,
 )
 from tests.support.own_formats import caveats, scenario
+from tests.support.report_fixes import workload_fixes
 from tests.support.whatif import controlled, node, pod, workload
 
 RELEASE = "simulate -c c.json -f m.json --rollout recreate"
@@ -176,7 +177,7 @@ def test_namespace_manifest_does_not_turn_off_injection(ask):
 
 def fixes(ask, cluster, candidate):
     _, report = ask("explain m.json -c c.json --suggest", c=cluster, m=[candidate])
-    return json.dumps(report["suggestions"])
+    return json.dumps(workload_fixes(report))
 
 
 @pytest.mark.parametrize(("extra", "offered"), [([], True), ([hpa(4, 8)], False)])
