@@ -19,7 +19,7 @@ from kschedctl.sources.recorded.evidence import without_irrelevant_events
 from kschedctl.sources.snapshots.completeness import skipped_directories_note
 from kschedctl.sources.snapshots.input_time import input_time
 from kschedctl.sources.snapshots.missing_kinds import unsupported_version
-from kschedctl.sources.snapshots.snapshot import Header, RecordedOrigin, Snapshot
+from kschedctl.sources.snapshots.snapshot import Header, RecordedOrigin, Snapshot, recorded_served_kinds
 from kschedctl.sources.snapshots.stored_kinds import with_unstored_kinds, writer_release
 from kschedctl.sources.stored_forms.reduction import reduce_object
 
@@ -31,14 +31,16 @@ def to_snapshot(
 
     Args:
         loaded_objects: The objects.
-        source: The input paths, recorded unless exactly one input is a snapshot.
+        source: The input paths, recorded unless exactly one input is a snapshot or was converted from one.
         keep_annotations: Patterns for extra annotations to keep.
     """
     annotation_filter = AnnotationFilter(keep_annotations)
     objects = [reduce_object(obj, annotation_filter) for obj in without_irrelevant_events(loaded_objects.objects)]
     headers = loaded_objects.headers
-    if len(loaded_objects.snapshots) == 1:
-        header = loaded_objects.snapshots[0]
+    # A List or a directory that was converted from a snapshot has its header.
+    stored_headers = loaded_objects.snapshots or [stored for stored in headers if stored.is_reduced]
+    if len(stored_headers) == 1:
+        header = stored_headers[0]
     else:
         origin = RecordedOrigin(files=tuple(map(printable_path, source)))
         header = Header(taken_by=f"kschedctl {__version__}", origin=origin)
@@ -58,6 +60,7 @@ def to_snapshot(
         header,
         taken_at=min((source_header.taken_at for source_header in headers if source_header.taken_at), default=""),
         kubernetes_version=next(filter(None, (source_header.kubernetes_version for source_header in headers)), ""),
+        served_kinds=recorded_served_kinds(headers),
         missing=tuple(dict.fromkeys(absent_kinds)),
         notes=tuple(dict.fromkeys(notes)),
         kept_annotations=reduce(common_patterns, previous_kept_patterns, annotation_filter.intact_patterns),

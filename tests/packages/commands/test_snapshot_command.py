@@ -56,6 +56,17 @@ class TestConvert:
         assert "nodes.json" in {path.name for path in Path("cluster").iterdir()}
         assert names("cluster") == names(SHOP)
 
+    @pytest.mark.parametrize("first", ["list", "directory"])
+    @pytest.mark.parametrize("second", ["list", "snapshot"])
+    def test_converting_again_keeps_the_header(self, run, first, second):
+        recorded = {"servedKinds": {"example.com/v1": ["Widget"]}, "redacted": ["names"]}
+        Path("s.json").write_text(json.dumps(json.loads(SHOP.read_text()) | recorded))
+        assert run("snapshot", "convert", "s.json", "--to", first, "-o", "once").code == 0
+        assert run("snapshot", "convert", "once", "--to", second, "-o", "twice.json").code == 0
+        once, twice = (load([name]).headers[0] for name in ("once", "twice.json"))
+        assert (twice.served_kinds, twice.redacted) == ({"example.com/v1": ("Widget",)}, ("names",))
+        assert twice == once
+
     def test_round_trip_through_list_changes_nothing(self, run):
         run("snapshot", "convert", str(PLAIN), "-o", "s.json.gz")
         run("snapshot", "convert", "s.json.gz", "-o", "list.json")
