@@ -9,7 +9,7 @@ from msgspec import json, to_builtins
 from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.diagnostic import Diagnostic
 from kschedctl.reports.layout.paragraphs import step_paragraphs
 from kschedctl.reports.masking import masked

@@ -16,7 +16,7 @@ from kschedctl.operations.shared.inputs.pod_selection import (
 )
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.document import ReportDocument
 from kschedctl.reports.model import NamedObject, Report
 from kschedctl.reports.report_list import ReportList

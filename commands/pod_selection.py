@@ -33,7 +33,7 @@ from kschedctl.operations.shared.inputs.pod_selection import (
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import Caveat, NamedObject, Report
 from kschedctl.sources.loading.paths import rereadable
 from kschedctl.sources.namespacing import explicit_namespace

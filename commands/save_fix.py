@@ -13,7 +13,7 @@ from kschedctl.sources.files.overwrite_guard import is_same_file
 from .messages import print_stderr
 
 if TYPE_CHECKING:
-    from kschedctl.reports.fixes import FixReport
+    from kschedctl.reports.fixes.model import FixReport
 
 SaveFix = Annotated[
     str | None,

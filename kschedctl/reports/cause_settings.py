@@ -15,7 +15,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.patches.json_patch import split_pointer
 from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.objects.text.phrases import as_sentence
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.document import CHANGED_LABEL, SETTING_LABEL
 from kschedctl.reports.model import Blocked, Caveat
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import jsonpatch
 import yaml
 
-from kschedctl.reports.fixes import FixChange, FixReport, HelmValue
+from kschedctl.reports.fixes.model import FixChange, FixReport, HelmValue
 from tests.laws.screens import Screen, effects_of, show
 
 CHANGES_FILE = "first-step.json"

@@ -8,7 +8,7 @@ from commands import one_screen
 from kschedctl.reports.diagnostic import build
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.diagnostic.subject import Answer
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep
 from kschedctl.reports.model import Blocked
 from kschedctl.writers import writer_loading

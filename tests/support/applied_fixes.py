@@ -34,7 +34,7 @@ from kschedctl.objects.patches.json_patch import apply_patch
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.shared.fixes.blocked_pods import CandidateFinder
 from kschedctl.operations.shared.fixes.pod_questions import fixes_for_one_cycle
-from kschedctl.reports.suggest.build import fix_report
+from kschedctl.reports.fixes.build import fix_report
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import reference_key

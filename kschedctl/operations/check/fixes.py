@@ -23,8 +23,8 @@ from kschedctl.reports.check.model import Check, WorkloadRisk
 from kschedctl.reports.check.rows import has_shared_shortage, risk_rows, timing_doubt
 from kschedctl.reports.check.sentences import risk_state
 from kschedctl.reports.diagnostic.subject import Answer
+from kschedctl.reports.fixes.build import fix_report
 from kschedctl.reports.model import Blocked
-from kschedctl.reports.suggest.build import fix_report
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 

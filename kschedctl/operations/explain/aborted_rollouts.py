@@ -21,7 +21,7 @@ from kschedctl.whatif.shortfalls import model_refusal, next_pod
 if TYPE_CHECKING:
     from kschedctl.operations.cluster import Cluster
     from kschedctl.reports.explain.model import Explanation
-    from kschedctl.reports.fixes import FixReport
+    from kschedctl.reports.fixes.model import FixReport
 
 
 def aborted_shortfall(rollout: AbortedRollout) -> Shortfall:

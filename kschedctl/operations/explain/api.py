@@ -299,7 +299,7 @@ def _with_fixes(
         fixes_for_pod,
         fixes_for_refused_pod,
     )
-    from kschedctl.reports.suggest.attach import with_fixes
+    from kschedctl.reports.fixes.attach import with_fixes
 
     announce_verdict(report.verdict, only_no(observer))  # the other replicas may still fail
     if is_rejected and request.listed_in is not None and search_limits is not FULL_LIMITS:

@@ -24,7 +24,7 @@ from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.build import ReportHeader, bound_explanation
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
 from kschedctl.reports.explain.shortfalls import record_report, shortfall_report
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.pods.pod_start import MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE, StartRule
@@ -56,7 +56,7 @@ class StartFixes:
         """Return the reports of `start_fixes`."""
         if reason.rule not in _FIXABLE_RULES or not self._searches_left:
             return []
-        from kschedctl.reports.suggest.build import fix_report  # rarely needed
+        from kschedctl.reports.fixes.build import fix_report  # rarely needed
 
         self._searches_left -= 1
         return list(map(fix_report, start_fixes(self._cluster, workload, reason)))

@@ -53,7 +53,7 @@ def selected_node_details(
         first_node, second_node = (_full_name(name, decision) for name in node_selection.versus)
         node_pairs += [(first_node, second_node), (second_node, first_node)]
     node_pairs += [(name, decision.selected_node) for name in matching_node_names]
-    from kschedctl.reports.suggest.attach import with_fixes  # most reports have no node details
+    from kschedctl.reports.fixes.attach import with_fixes  # most reports have no node details
 
     all_details = []
     for name, compared in node_pairs:

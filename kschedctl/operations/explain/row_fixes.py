@@ -14,7 +14,7 @@ from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.explain.shortfalls import StuckWorkloads, fixes_for_selection
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.explain.subject import explain_answer
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 
 
 @best_effort

@@ -33,7 +33,7 @@ from kschedctl.reports.explain.build import ReportHeader, shortfall_explanation
 from kschedctl.reports.explain.model import Explanation, ShortfallReport
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, record_report, shortfall_report
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import WorkloadProgress
 from kschedctl.reports.quota_increases import (
     QuotaIncrease,
@@ -102,7 +102,7 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
     from kschedctl.diagnosis.advice.question import FixOutcome
     from kschedctl.diagnosis.advice.search.proof import limited_by
     from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all  # most reports need no simulation
-    from kschedctl.reports.suggest.build import fix_report
+    from kschedctl.reports.fixes.build import fix_report
 
     requested = [
         StuckWorkloads(request.base_cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name))
@@ -404,7 +404,7 @@ class StuckWorkloads:
             return report
         from kschedctl.diagnosis.advice.sources.start_steps import dead_node_of  # most reports need no simulation
         from kschedctl.operations.shared.fixes.pod_questions import fixes_by_replacement
-        from kschedctl.reports.suggest.build import fix_report
+        from kschedctl.reports.fixes.build import fix_report
 
         if (node := dead_node_of(reason, self._records.store)) is None or self.cluster.transport:
             return report
@@ -423,7 +423,7 @@ class StuckWorkloads:
     def _search_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[FixReport]:
         """Return the fixes for a workload whose pods are refused. `rivals` include it."""
         from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all  # most reports need no simulation
-        from kschedctl.reports.suggest.build import fix_report
+        from kschedctl.reports.fixes.build import fix_report
 
         cached_fixes = self._fixes_by_rivals
         keys = tuple(dict.fromkeys(rivals))

@@ -16,8 +16,8 @@ from kschedctl.objects.text.phrases import plural
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_build import right_sizing_report
-from kschedctl.reports.fixes import FixReport
-from kschedctl.reports.suggest.build import fix_report
+from kschedctl.reports.fixes.build import fix_report
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan

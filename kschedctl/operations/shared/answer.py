@@ -174,7 +174,7 @@ class DiagnosedQuestion(Generic[ReportT]):
             announce_verdict(report.verdict, observer)
         if wants_fixes:
             from kschedctl.operations.shared.fixes.recent_first import with_recent_first
-            from kschedctl.reports.suggest.attach import with_fixes
+            from kschedctl.reports.fixes.attach import with_fixes
 
             with fix_errors():
                 if question.is_answered_by_main or question.ask_again is None:

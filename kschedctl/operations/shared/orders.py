@@ -15,7 +15,7 @@ from kschedctl.diagnosis.findings.subjects import RepeatedQuestion
 from kschedctl.objects.nodes.node_pools import is_in_cloud_pool
 from kschedctl.objects.text.phrases import lower_first
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import VerdictName
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
@@ -113,7 +113,7 @@ def _fixes_for_all_orders(
     from kschedctl.operations.shared.fixes.questions import (
         fix_for_all_orders,  # most questions do not depend on the order
     )
-    from kschedctl.reports.suggest.build import fix_report
+    from kschedctl.reports.fixes.build import fix_report
 
     first = first or _first_result(comparison.question, session, options, spec)
     if (fix := fix_for_all_orders(comparison, session, options, spec, first)) is None:
@@ -133,7 +133,7 @@ def order_fixes(
     from kschedctl.diagnosis.advice.fix_admission import FixAdmission
     from kschedctl.diagnosis.advice.question import FixOutcome
     from kschedctl.diagnosis.advice.search.proof import limited_by
-    from kschedctl.reports.suggest.build import fix_report
+    from kschedctl.reports.fixes.build import fix_report
 
     definitions = Definitions(
         release, first.api_state.loaded, admission=FixAdmission(first.session, release, first.api_state)

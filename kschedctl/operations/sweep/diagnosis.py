@@ -16,8 +16,8 @@ from kschedctl.operations.gate.scenario import diagnose_scenario
 from kschedctl.operations.sweep.trials import SharedInputs, Trial, prepared_trial, seeded_cluster
 from kschedctl.parallel import IN_PROCESS
 from kschedctl.reports.blocked import merged_entries
+from kschedctl.reports.fixes.build import fix_report
 from kschedctl.reports.gate.build import ScenarioDiagnosis
-from kschedctl.reports.suggest.build import fix_report
 from kschedctl.reports.sweep.model import SweepReport
 from kschedctl.whatif.scenarios.scenario import Scenario
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport, question_fixes
+from kschedctl.reports.fixes.model import FIXES_DOC, OWN_FIXES_DOC, FixReport, question_fixes
 from kschedctl.reports.model import (
     BlockedCause,
     Caveat,

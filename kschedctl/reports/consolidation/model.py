@@ -13,7 +13,7 @@ from kschedctl.objects.reporting.report_object import NamedObject, ReportObject,
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.drain.scale_down import ScaleDownReport
-from kschedctl.reports.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.fixes.model import FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (

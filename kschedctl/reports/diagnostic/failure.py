@@ -15,7 +15,7 @@ from kschedctl.reports.diagnostic.causes import StatedCause, other_workloads, st
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.diagnostic.repeats import quoting_sentences
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, predicted_state, short_name
-from kschedctl.reports.fixes import FixReport, RemedyChange
+from kschedctl.reports.fixes.model import FixReport, RemedyChange
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement, StepAction
 from kschedctl.reports.model import Blocked, Caveat
 

@@ -12,7 +12,7 @@ from kschedctl.diagnosis.causes.steps.kinds import Approach, FixKind, Trait, has
 from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.reports.command_target import with_context
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.fixes import FixReport, ManifestEdit, RemedyChange, without_kind
+from kschedctl.reports.fixes.model import FixReport, ManifestEdit, RemedyChange, without_kind
 from kschedctl.reports.layout.diagnostic import NextStep, ShownEdit, StepAction
 from kschedctl.sources.files.content import CHART_PREFIX, KUSTOMIZE_PREFIX
 

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.answer_summary import AnswerSummary
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.diagnostic import CloserLook, NextStep, Statement
 from kschedctl.reports.layout.table import Table
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SimulatedAnswer

@@ -15,7 +15,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.drain.upgrade_model import UpgradeReport
-from kschedctl.reports.fixes import FIXES_DOC, FixReport, question_fixes, workload_fixes
+from kschedctl.reports.fixes.model import FIXES_DOC, FixReport, question_fixes, workload_fixes
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.hung_drains import hanging_pods

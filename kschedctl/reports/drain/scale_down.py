@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.objects.text.phrases import count_of_total, format_names
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.document import Block, FactList, ReasonsTable
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
 

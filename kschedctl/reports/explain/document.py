@@ -15,6 +15,7 @@ from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.text.units import format_distinct_amounts, format_resource_amount
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.subject import short_name
+from kschedctl.reports.explain.fix_sections import fix_sections
 from kschedctl.reports.explain.model import Explanation, Holder
 from kschedctl.reports.explain.node_details import node_detail_blocks
 from kschedctl.reports.explain.not_started import not_started_rows
@@ -56,7 +57,6 @@ from kschedctl.reports.layout.output_media import (
 from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
-from kschedctl.reports.suggest.sentences import fix_sections
 from kschedctl.reports.wording.header import header_line
 from kschedctl.reports.wording.sentences import other_replicas_blocks
 

@@ -27,7 +27,7 @@ from kschedctl.reports.explain.preemption_model import (
 )
 from kschedctl.reports.explain.present_model import TOGETHER_DOC, OwnState, PastEvictionReport, ReplicaFit, RunningPods
 from kschedctl.reports.explain.queue_state import QueueState
-from kschedctl.reports.fixes import FIXES_DOC, FixReport, workload_fixes
+from kschedctl.reports.fixes.model import FIXES_DOC, FixReport, workload_fixes
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (

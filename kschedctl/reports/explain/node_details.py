@@ -9,7 +9,7 @@ from kschedctl.control_plane.scheduler.cycle.decision import Decision
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode, is_redundant_cordon_taint
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.reporting.report_object import ReportObject, doc
-from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport, workload_fixes
+from kschedctl.reports.fixes.model import OWN_FIXES_DOC, FixReport, workload_fixes
 from kschedctl.reports.layout.document import Block, FactList, Section, TextLines
 from kschedctl.reports.layout.paragraphs import edit_lines, step_paragraphs
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder

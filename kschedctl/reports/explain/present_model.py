@@ -8,7 +8,7 @@ from kschedctl.objects.reporting.report_object import NamedObject, ReportObject,
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.blocked_facts import QuotedRecord
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import BlockedCause
 
 _FindingCode = Annotated[str, doc("The code of the finding that says the same. Empty if there is none.")]

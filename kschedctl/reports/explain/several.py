@@ -47,7 +47,7 @@ from kschedctl.reports.explain.workload_overview import (
     with_overview,
     workload_rows,
 )
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.layout.document import Block, DocumentContext, Headline, ReportDocument
 from kschedctl.reports.layout.node_names import NamedNode

@@ -25,7 +25,7 @@ from kschedctl.reports.explain.pod_states import (
 )
 from kschedctl.reports.explain.shortfalls import shortfall_subject
 from kschedctl.reports.explain.single_pod import unevaluated_failures
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.model import Blocked

@@ -15,7 +15,7 @@ from kschedctl.objects.text.phrases import as_clause, plural
 from kschedctl.reports.diagnostic.causes import root_reason, stated_causes
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, short_name
 from kschedctl.reports.facts.records import clipped_message
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.grouping import rows_by_cells
 from kschedctl.reports.layout.diagnostic import CloserLook
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder, TonedCell

@@ -23,7 +23,7 @@ from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause_settings import with_evidence
 from kschedctl.reports.drain.upgrade_document import WITHOUT_SURGE_SETTING
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.gate.errors import error_text
 from kschedctl.reports.gate.failures import with_drain_steps
 from kschedctl.reports.gate.model import (
@@ -180,7 +180,7 @@ def _with_event_advice(entry: Blocked, verdict: ScenarioVerdict) -> Blocked:
 def _fix_reports(fixes: Sequence[Fix]) -> list[FixReport]:
     if not fixes:
         return []
-    from kschedctl.reports.suggest.build import fix_report  # only a failure needs it
+    from kschedctl.reports.fixes.build import fix_report  # only a failure needs it
 
     return list(map(fix_report, fixes))
 

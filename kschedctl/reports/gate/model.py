@@ -13,7 +13,7 @@ from kschedctl.objects.reporting.report_object import NamedObject, ReportObject,
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport, question_fixes
+from kschedctl.reports.fixes.model import FIXES_DOC, OWN_FIXES_DOC, FixReport, question_fixes
 from kschedctl.reports.hung_drains import STUCK_TERMINATING
 from kschedctl.reports.model import (
     Blocked,

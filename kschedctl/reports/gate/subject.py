@@ -14,7 +14,7 @@ from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.findings import finding_statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.gate import sentences
 from kschedctl.reports.gate.failures import (
     disruption_sentences,

@@ -10,7 +10,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_facts import QuotedRecord
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.scale_down import ScaleDownReport, managed_nodes
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer
 

@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from kschedctl.objects.reporting.report_object import doc
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer
 from kschedctl.reports.node.model import ListedNode
 

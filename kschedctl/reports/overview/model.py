@@ -11,7 +11,7 @@ from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGE
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.check.model import workload_title
-from kschedctl.reports.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.fixes.model import FIXES_DOC, FixReport
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer, failure
 from kschedctl.reports.simulate.model import Load
 from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside

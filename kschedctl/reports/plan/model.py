@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import AnswerSummary, NodesToAdd
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.fixes import FIXES_DOC, FixReport, question_fixes
+from kschedctl.reports.fixes.model import FIXES_DOC, FixReport, question_fixes
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (

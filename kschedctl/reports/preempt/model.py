@@ -17,7 +17,7 @@ from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.figures import pod_figures
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.present_model import TOGETHER_DOC, ReplicaFit
-from kschedctl.reports.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.fixes.model import FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (

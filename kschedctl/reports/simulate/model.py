@@ -15,7 +15,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.model import Explanation, OutcomeName
-from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport, question_fixes, workload_fixes
+from kschedctl.reports.fixes.model import FIXES_DOC, OWN_FIXES_DOC, FixReport, question_fixes, workload_fixes
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (

@@ -21,7 +21,7 @@ from kschedctl.reports.explain.workload_overview import (
     with_overview,
     workload_rows,
 )
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.layout.table import TonedCell
 from kschedctl.reports.layout.tone import Tone

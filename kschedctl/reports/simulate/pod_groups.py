@@ -9,7 +9,7 @@ from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupKey, 
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.objects.reporting.report_object import ReportObject, doc
-from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport, workload_fixes
+from kschedctl.reports.fixes.model import OWN_FIXES_DOC, FixReport, workload_fixes
 from kschedctl.reports.layout.document import Block
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.simulation.pods.tracked_pod import TrackedPod

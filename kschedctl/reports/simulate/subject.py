@@ -14,7 +14,7 @@ from kschedctl.objects.text.phrases import as_sentence, format_names, no_replica
 from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state, short_name
-from kschedctl.reports.fixes import FixReport, is_complete
+from kschedctl.reports.fixes.model import FixReport, is_complete
 from kschedctl.reports.layout.diagnostic import Statement
 from kschedctl.reports.layout.document import ReportDocument
 from kschedctl.reports.layout.tone import Tone

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 
 from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.fixes.model import FIXES_DOC, FixReport
 from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,

@@ -14,7 +14,7 @@ from msgspec import field
 
 from kschedctl.diagnosis.causes.steps.kinds import Proof
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject
-from kschedctl.reports.fixes import FixChange, FixPlacement, FixReport, RemedyChange
+from kschedctl.reports.fixes.model import FixChange, FixPlacement, FixReport, RemedyChange
 
 _Document = dict[str, Any]
 _ONE_POD_NOTES: Final = (" It was tested for one pod only.", "; verified for one pod only")

@@ -12,8 +12,8 @@ from tests.accuracy.consistency.case import (
     with_caveats,
     with_caveats_if_simulated,
 )
+from tests.accuracy.consistency.fixes import suggestion_and_edit
 from tests.accuracy.consistency.queues import queued_job_in_any_command
-from tests.accuracy.consistency.suggestions import suggestion_and_edit
 from tests.support import manifests as m
 
 _ORDERS = ("--orders", "3")

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, ShownEdit, Statement, StepAction
 from kschedctl.reports.layout.document import DocumentContext, Headline, ReportDocument
 from kschedctl.reports.layout.table import Column, Row, Table

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.diagnostic import CloserLook
 from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.reports.layout.node_names import NamedNode

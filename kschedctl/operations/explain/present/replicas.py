@@ -30,7 +30,7 @@ from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.present import replica_fit_text
 from kschedctl.reports.explain.present_model import ReplicaFit
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import BlockedCause, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.pods.pod_start import MULTI_ATTACH_RULE
@@ -132,7 +132,7 @@ def _with_unsimulated_replicas(
 def fixes_for_replicas(request: PodEvaluationRequest) -> list[FixReport]:
     """Search for the changes with which all replicas fit."""
     from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all  # only the search for fixes needs these
-    from kschedctl.reports.suggest.build import fix_report
+    from kschedctl.reports.fixes.build import fix_report
 
     with fix_errors():
         return [fix_report(fix) for fix in fixes_for_all(request.loaded_cluster, [request])]

@@ -23,7 +23,7 @@ from kschedctl.objects.digests.template_digest import RESTARTED, SIMULATED_RESTA
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.questions import definitions_of, fixes_among
 from kschedctl.reports.explain.present_model import RestartProof, UnevenPods
-from kschedctl.reports.suggest.build import fix_report
+from kschedctl.reports.fixes.build import fix_report
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.losses import losses_of_restart

@@ -18,7 +18,7 @@ from kschedctl.operations.gate.charts.runner import ChartRunner, ChartSession
 from kschedctl.operations.gate.charts.steps import AskAgain, ChartSteps
 from kschedctl.operations.gate.charts.traces import key_of_object
 from kschedctl.operations.gate.charts.value_search import Objects
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.model import SourcePlace
 

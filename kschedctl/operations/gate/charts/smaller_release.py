@@ -23,7 +23,7 @@ from kschedctl.objects.pods.pod_requests import CPU, MEMORY, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.text.phrases import format_names
 from kschedctl.operations.gate.charts.value_search import Objects
-from kschedctl.reports.fixes import FixChange, FixReport, ManifestEdit, RemedyChange
+from kschedctl.reports.fixes.model import FixChange, FixReport, ManifestEdit, RemedyChange
 from kschedctl.simulation.session import Session
 from kschedctl.sources.namespacing import with_default_namespace
 from kschedctl.sources.parsing.line_map import FieldPath

@@ -28,7 +28,7 @@ from kschedctl.operations.gate.charts.value_search import FieldChange, ValueSear
 from kschedctl.operations.gate.scenario import ScenarioRun
 from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.standing import Standing
-from kschedctl.reports.fixes import FixReport, HelmValue, ManifestEdit, RemedyChange
+from kschedctl.reports.fixes.model import FixReport, HelmValue, ManifestEdit, RemedyChange
 from kschedctl.reports.gate.model import ScenarioResult
 from kschedctl.sources.parsing.line_map import path_text
 from kschedctl.sources.parsing.provenance import COMMAND_LINE

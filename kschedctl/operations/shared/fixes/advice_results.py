@@ -13,8 +13,8 @@ from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.text.phrases import as_sentence, join_sentences, lower_first
 from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.fixes.attach import with_further_fixes
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot
-from kschedctl.reports.suggest.attach import with_further_fixes
 
 _Source = TypeVar("_Source", BlockedCause, Caveat)
 _Report = TypeVar("_Report", bound=DiagnosedReport)

@@ -29,7 +29,7 @@ from kschedctl.operations.shared.fixes.questions import definitions_of, tested_a
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.diagnostic.subject import Answer, predicted_state
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.whatif.changes.changes import Change

@@ -13,9 +13,9 @@ from kschedctl.diagnosis.advice.search.proof import restated
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.text.phrases import plural
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.build import fix_report
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.suggest.build import fix_report
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import AddNode
 

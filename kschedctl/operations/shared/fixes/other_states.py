@@ -17,7 +17,7 @@ from kschedctl.diagnosis.advice.fix import Fix
 from kschedctl.diagnosis.advice.search.proof import with_doubt
 from kschedctl.diagnosis.causes.steps.fix_keys import FixKey
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import parse_entry
 from kschedctl.whatif.changes.changes import Change

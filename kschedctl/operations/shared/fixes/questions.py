@@ -46,10 +46,10 @@ from kschedctl.operations.shared.fixes.labels import with_new_doubt
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.blocked_by import blocked_by_caveat
 from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.fixes.attach import with_fixes
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
-from kschedctl.reports.suggest.attach import with_fixes
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session

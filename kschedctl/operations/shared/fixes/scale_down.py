@@ -26,7 +26,7 @@ from kschedctl.objects.text.phrases import format_names
 from kschedctl.operations.shared.fixes.questions import definitions_of, fixes_among
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
-from kschedctl.reports.suggest.build import fix_report
+from kschedctl.reports.fixes.build import fix_report
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Change

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl import Cluster, Scale, simulate
 from kschedctl.reports.diagnostic.next_step import proof_label
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.simulation.controllers import node_autoscalers
 from kschedctl.sources.snapshots.snapshot import Header
 from kschedctl.whatif.capacity import autoscaler_growth

@@ -19,5 +19,5 @@ def syntax_nodes(path, node_type):
 
 
 def test_every_fix_kind_with_a_command_has_an_end_to_end_test():
-    named = {node.value for node in syntax_nodes(ROOT / "tests/e2e/test_suggestions.py", ast.Constant)}
+    named = {node.value for node in syntax_nodes(ROOT / "tests/e2e/test_fixes.py", ast.Constant)}
     assert set(FixKind) - named <= WITHOUT_COMMAND

@@ -11,7 +11,7 @@ from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes, fix_key, w
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.operations.cluster import Cluster
-from kschedctl.reports.suggest.build import fix_report
+from kschedctl.reports.fixes.build import fix_report
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
 from kschedctl.whatif.changes.changes import Cordon
 from tests.support import cli

@@ -13,7 +13,7 @@ from kschedctl.diagnosis.advice.fix import Fix, FixReach, Proof
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.reports.diagnostic.next_step import proof_label
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, container, labeled, patched, web

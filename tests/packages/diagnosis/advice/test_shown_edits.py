@@ -9,9 +9,9 @@ import yaml
 
 from kschedctl.objects.patches.json_patch import add_op, apply_patch, remove_op
 from kschedctl.reports.diagnostic.next_step import step_of_fix
-from kschedctl.reports.fixes import FixReport, RemedyChange
+from kschedctl.reports.fixes.edits import ReleaseEditor
+from kschedctl.reports.fixes.model import FixReport, RemedyChange
 from kschedctl.reports.layout.paragraphs import edit_lines
-from kschedctl.reports.suggest.edits import ReleaseEditor
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.manifests import load_manifests
 from tests.support import cli

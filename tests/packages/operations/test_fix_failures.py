@@ -9,7 +9,7 @@ from kschedctl.diagnosis.advice.fix_admission import FixAdmission
 from kschedctl.diagnosis.advice.search.proof import limited_by
 from kschedctl.diagnosis.advice.trials import trial_options
 from kschedctl.errors import SuggestionWarning
-from kschedctl.reports.suggest.build import fix_report
+from kschedctl.reports.fixes.build import fix_report
 from tests.gallery import causes
 from tests.support import cli
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from kschedctl.objects.patches.json_patch import describe_operation
 from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.reports.diagnostic.next_step import step_of_fix
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.document import Block, FactList, Section, TextLines
 from kschedctl.reports.layout.paragraphs import edit_lines
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.fix import Fix
 from kschedctl.diagnosis.causes.steps.fix_keys import with_advice_fixes
-from kschedctl.reports.suggest.build import fix_report
+from kschedctl.reports.fixes.build import fix_report
 
 _Part = TypeVar("_Part", bound=Struct)
 

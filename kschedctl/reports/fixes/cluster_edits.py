@@ -11,7 +11,7 @@ from kschedctl.diagnosis.causes.base import named
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.objects.patches.json_patch import Operation, apply_operation, split_pointer
 from kschedctl.objects.well_known import CORDON_TAINT
-from kschedctl.reports.fixes import ManifestEdit
+from kschedctl.reports.fixes.model import ManifestEdit
 from kschedctl.sources.manifests.manifest_edits import document_lines, text_edits
 from kschedctl.sources.parsing.line_map import path_text
 from kschedctl.sources.parsing.provenance import ManifestDocument

@@ -30,7 +30,9 @@ from kschedctl.objects.reporting.loss import ChangeLoss, at_the_cost_of, loss_se
 from kschedctl.objects.reporting.report_object import NamedObject, Setting
 from kschedctl.objects.text.phrases import format_names, join_sentences, lower_first
 from kschedctl.objects.well_known import ZONE
-from kschedctl.reports.fixes import (
+from kschedctl.reports.fixes.cluster_edits import ClusterEditor
+from kschedctl.reports.fixes.edits import ReleaseEditor
+from kschedctl.reports.fixes.model import (
     Correction,
     FixChange,
     FixPlacement,
@@ -39,8 +41,6 @@ from kschedctl.reports.fixes import (
     RemedyNodes,
     without_kind,
 )
-from kschedctl.reports.suggest.cluster_edits import ClusterEditor
-from kschedctl.reports.suggest.edits import ReleaseEditor
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale

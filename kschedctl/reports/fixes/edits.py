@@ -10,7 +10,7 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.errors import Place
 from kschedctl.objects.patches.json_patch import apply_patch, describe_operation, pointer
-from kschedctl.reports.fixes import HelmValue, ManifestEdit
+from kschedctl.reports.fixes.model import HelmValue, ManifestEdit
 from kschedctl.sources.manifests.manifest_edits import TextEdit, text_edits
 from kschedctl.sources.manifests.value_origins import value_origins
 from kschedctl.sources.parsing.line_map import FieldPath, path_text
