@@ -80,7 +80,7 @@ class NodeOptions(Struct, frozen=True):
         return NodeDetailSelection(node_name_patterns, (first_node_name.strip(), second_node_name.strip()))
 
 
-class SuggestionOptions(Struct, frozen=True):
+class FixOptions(Struct, frozen=True):
     """Fix options."""
 
     suggest: Annotated[
@@ -106,7 +106,7 @@ class SuggestionOptions(Struct, frozen=True):
 def explain(
     context: typer.Context,
     node_options: NodeOptions,
-    suggestions: SuggestionOptions,
+    suggestions: FixOptions,
     candidates: ManifestOptions,
     changes: ChangeOptions,
     cluster: SinceClusterOptions,
@@ -202,7 +202,7 @@ def explain(
             lists_nodes = may_list_nodes and is_node_list(references, loaded, candidates.namespace)
             node_names = [] if lists_nodes else named_nodes(split_arguments(pods)[1], paths, selector)
             if node_names is not None:
-                if nodes or suggestions != SuggestionOptions():
+                if nodes or suggestions != FixOptions():
                     raise UsageError(_ONLY_FOR_PODS)
                 return print_node_results(prepared_changes.apply_to(loaded), node_names, selector, report, fix_file)
         selection = select_pods(

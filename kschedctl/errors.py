@@ -157,7 +157,7 @@ class ClusterError(KschedError):
 
 
 class SuggestionWarning(RuntimeWarning):
-    """The suggestion search failed. The report has its verdict but lacks suggested fixes."""
+    """The search for fixes failed. The report has its verdict but lacks fixes."""
 
 
 def problems_of(error: KschedError) -> Sequence[KschedError]:

@@ -124,7 +124,7 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
         return not (answer == "no" and lacks_resources and self.can_change == "yes")
 
     @property
-    def suggests_changes(self) -> bool:
+    def offers_changes(self) -> bool:
         """Whether it gives the search for fixes something to start from."""
         return bool(self.settings) or any(proposal.is_repair for proposal in self.proposals)
 

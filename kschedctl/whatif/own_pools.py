@@ -69,7 +69,7 @@ def own_pools(
         is_own = is_own_node_pool(demands, pool, nodes) if pool else _is_own_group(demands, reason)
         if is_own or not reason.pool or reason.unusable_node:
             own.append(reason)
-        elif reason.remedy or is_at_limit(reason):
+        elif reason.fix or is_at_limit(reason):
             near.append(reason)
         elif reason.code == NoScaleUpCode.UNKNOWN:
             unknown.append(reason)
@@ -97,8 +97,8 @@ def _is_own_group(demands: NodeDemands, reason: NoScaleUpReason) -> bool:
         return not any(free == 0 and resource in demands.extended_resources for resource, free in reason.shortages)
     if reason.limits:  # a group without a template reports its limit for any pod
         return is_at_limit(reason)
-    has_remedy = bool(reason.remedy) and not reason.template_labels
-    return has_remedy or reason.code in (NoScaleUpCode.LIMIT, NoScaleUpCode.UNAVAILABLE)
+    has_fix = bool(reason.fix) and not reason.template_labels
+    return has_fix or reason.code in (NoScaleUpCode.LIMIT, NoScaleUpCode.UNAVAILABLE)
 
 
 def compare_template(spec: PodSpec, pool: NodePool) -> list[Mismatch]:

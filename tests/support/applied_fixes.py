@@ -49,7 +49,7 @@ def one_pod_fixes(pod_trials, target, definitions) -> list[Fix]:
     return fixes_for_one_cycle(blocked, CandidateFinder(definitions, limits=FULL_LIMITS))
 
 
-def apply_suggestion(objects: Sequence[Data], pod: Data, suggestion: Fix) -> tuple[list[Data], Data]:
+def apply_fix(objects: Sequence[Data], pod: Data, suggestion: Fix) -> tuple[list[Data], Data]:
     """Return the manifests and the pod with a suggestion applied."""
     result = deepcopy(list(objects))
     candidate = deepcopy(pod)
@@ -89,8 +89,8 @@ def failing_group_fixes(
     broken = []
     first = next((pod for pod in pods if full_name(pod) in equivalent), pods[0])
     for fix in advice.fixes:
-        result, _ = apply_suggestion(objects, first, fix)
-        asked = [apply_suggestion(objects, pod, fix)[1] if full_name(pod) in equivalent else pod for pod in pods]
+        result, _ = apply_fix(objects, first, fix)
+        asked = [apply_fix(objects, pod, fix)[1] if full_name(pod) in equivalent else pod for pod in pods]
         session = _session([typed(obj) for obj in result], like)
         made = [with_manifest(msgspec.convert(pod, Pod), pod) for pod in asked]
         with evaluate_pod(session, made[0], made) as decision:
@@ -167,10 +167,10 @@ def selected_node(objects: Sequence[Data], pod: Data, like: Session, **more: Any
 
 def fix_works(objects: Sequence[Data], pod: Data, suggestion: Fix, like: Session) -> bool:
     """Check that applying the suggestion schedules the pod on the predicted node."""
-    return selected_node(*apply_suggestion(objects, pod, suggestion), like) == suggestion.verification.node
+    return selected_node(*apply_fix(objects, pod, suggestion), like) == suggestion.verification.node
 
 
-def suggest_fixes(session, pod, decision, **options):
+def find_pod_fixes(session, pod, decision, **options):
     """Return the candidates behind the fixes that the search finds for one scheduling cycle."""
     cluster = session.cluster
     pods = (record.pod.source for record in session.loaded_pods)

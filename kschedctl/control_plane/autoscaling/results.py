@@ -147,11 +147,11 @@ class NoScaleUpReason(Struct, frozen=True):
         message: A short lowercase phrase that names neither the pod nor the pool.
         limits: The limits that were reached.
         event: The message of the event that the autoscaler would record on the pod, if known.
-        remedy: The change to the pool that would help, if the pod suits it otherwise.
+        fix: The change to the pool that would help, if the pod suits it otherwise.
         lacks_types: Whether only missing instance types make it unknown, so that a record can settle it.
         unusable_node: The node that the pool has already added for the pod, in vain.
         outage: Why the autoscaler does not work, if it could otherwise help the pod.
-        requirement: The key of the NodePool's requirement that the remedy changes, if known.
+        requirement: The key of the NodePool's requirement that the fix changes, if known.
         is_too_small: Whether the pod suits the pool's labels and taints, but fits on none of its node types.
         shortages: If so, each resource of which a new node has too little, with the most that is free on one.
         template_labels: The labels of an empty group, if only they keep the pod off its nodes.
@@ -159,7 +159,7 @@ class NoScaleUpReason(Struct, frozen=True):
         dead_zone_launch: The node that is meant for the pod, if its zone is down.
         backoff: The failure of the group's last scale-up, unless the pod is known not to suit the group.
         is_recorded: Whether the simulation would add a node, but the real autoscaler has refused to.
-        missing_labels: The node labels that `remedy` asks the NodePool to allow. Any one of them may be enough.
+        missing_labels: The node labels that `fix` asks the NodePool to allow. Any one of them may be enough.
         lacks_agent: Whether its new nodes are useless to the pod, because a DaemonSet does not set them up.
         unknown_resource: The resource that Karpenter expects on no instance type, until a NodeOverlay adds it.
     """
@@ -170,7 +170,7 @@ class NoScaleUpReason(Struct, frozen=True):
     message: str
     limits: tuple[PoolLimit, ...] = ()
     event: str = ""
-    remedy: str = ""
+    fix: str = ""
     lacks_types: bool = False
     requirement: str = ""
     is_too_small: bool = False

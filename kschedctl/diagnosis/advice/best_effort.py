@@ -38,13 +38,13 @@ def fix_errors() -> Iterator[None]:
         )
 
 
-def best_effort(suggestion_search: Callable[_P, list[_T]]) -> Callable[_P, list[_T]]:
-    """Make a search that fails issue a `SuggestionWarning` and return no suggestions."""
+def best_effort(fix_search: Callable[_P, list[_T]]) -> Callable[_P, list[_T]]:
+    """Make a search that fails issue a `SuggestionWarning` and return no fixes."""
 
-    @wraps(suggestion_search)
+    @wraps(fix_search)
     def guarded_search(*args: _P.args, **kwargs: _P.kwargs) -> list[_T]:
         with fix_errors():
-            return suggestion_search(*args, **kwargs)
+            return fix_search(*args, **kwargs)
         return []
 
     return guarded_search

@@ -1,7 +1,7 @@
 """Propose untested fixes for an unschedulable pod, by combining the candidates for each filter that fails.
 
 A pod fits on a node only if every filter passes. So nodes are grouped by the filters that reject them, and a candidate
-for a group has one remedy for each of those filters. For nodes that are tainted and also full, "Tolerate the taint" is
+for a group has one fix for each of those filters. For nodes that are tainted and also full, "Tolerate the taint" is
 combined with "Lower the cpu request", and with "Evict pod batch-1". Other candidates, such as adding a node, belong to
 no group. Nodes are identified by their row in the scheduler's node table.
 """

@@ -63,7 +63,7 @@ class GroupAdvice(Struct, frozen=True):
     equivalent_pods: Sequence[Pod] = ()
 
 
-def group_suggestions(
+def pod_group_fixes(
     session: Session,
     pod: Pod | PodRecord,
     other_members: Sequence[Pod] = (),

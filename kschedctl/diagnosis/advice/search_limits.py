@@ -1,6 +1,6 @@
 """Limits that keep the search for fixes from slowing down a command.
 
-By default, the search tests up to 40 candidates for a pod and reports the best 3. A user who asks for all suggestions
+By default, the search tests up to 40 candidates for a pod and reports the best 3. A user who asks for all fixes
 gets `FULL_LIMITS`. The limits count work and not time, so the result is the same on every machine.
 """
 

@@ -56,8 +56,8 @@ def diagnose(
         baseline = replace(baseline, cluster=since.cluster)
     simulation = replace(verdict.simulation, cluster=summary)
     fixes: list[Fix] = []
-    suggests_changes = any(blocker.suggests_changes for blocker in verdict.blockers)
-    if cluster.options.fixes and (blocked or suggests_changes or not verdict.meets_expectations):
+    offers_changes = any(blocker.offers_changes for blocker in verdict.blockers)
+    if cluster.options.fixes and (blocked or offers_changes or not verdict.meets_expectations):
         from kschedctl.diagnosis.advice.search.proof import with_preemption_note
         from kschedctl.operations.gate.failed_trials import FailedLosses
         from kschedctl.operations.gate.scenario_fixes import scenario_advice, without_failed_advice

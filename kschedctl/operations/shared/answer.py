@@ -213,7 +213,7 @@ class DiagnosedQuestion(Generic[ReportT]):
             return question.wants_fixes
         causes = [entry.cause.type for entry in self.report.blocked_workloads]
         if not causes:  # a refused object without pods, such as a PVC, may still name a field to change
-            return any(caveat.blocks and caveat.suggests_changes for caveat in self.report.all_caveats())
+            return any(caveat.blocks and caveat.offers_changes for caveat in self.report.all_caveats())
         return any(cause not in SHORTAGES or not question.supplies_nodes for cause in causes)
 
     def _advice(self, prepared: PreparedSimulation, ask: Ask | None = None) -> Advice:

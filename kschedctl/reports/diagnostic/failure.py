@@ -15,7 +15,7 @@ from kschedctl.reports.diagnostic.causes import StatedCause, other_workloads, st
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.diagnostic.repeats import quoting_sentences
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, predicted_state, short_name
-from kschedctl.reports.fixes.model import FixReport, RemedyChange
+from kschedctl.reports.fixes.model import FixReport, FixStep
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement, StepAction
 from kschedctl.reports.model import Blocked, Caveat
 
@@ -193,7 +193,7 @@ def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer, scope: str)
     return replace(step, actions=[*own, *separate])
 
 
-def _changed_objects(step: RemedyChange, fix: FixReport) -> set[NamedObject]:
+def _changed_objects(step: FixStep, fix: FixReport) -> set[NamedObject]:
     """Return the objects that one step of a fix changes, by an edit or with a command."""
     with_command = {change.object for change in fix.changes if set(change.commands) & set(step.commands)}
     return with_command | {edit.object for edit in step.edits}

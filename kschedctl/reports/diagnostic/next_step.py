@@ -12,7 +12,7 @@ from kschedctl.diagnosis.causes.steps.kinds import Approach, FixKind, Trait, has
 from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.reports.command_target import with_context
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.fixes.model import FixReport, ManifestEdit, RemedyChange, without_kind
+from kschedctl.reports.fixes.model import FixReport, FixStep, ManifestEdit, without_kind
 from kschedctl.reports.layout.diagnostic import NextStep, ShownEdit, StepAction
 from kschedctl.sources.files.content import CHART_PREFIX, KUSTOMIZE_PREFIX
 
@@ -110,7 +110,7 @@ def _assumes_repair(fix: FixReport) -> bool:
     return awaits_agent or any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
 
 
-def _action(step: RemedyChange, fix: FixReport) -> StepAction:
+def _action(step: FixStep, fix: FixReport) -> StepAction:
     commands = step.further_commands if step.edits else step.commands
     shown_edits = list(map(_shown_edit, _joined_edits(step.edits)))
     # One Helm value may set several fields.
@@ -128,7 +128,7 @@ def _order_of_work(commands: Sequence[str]) -> str:
     return "Run kubectl create, then apply the edited manifest, and then run the rest."
 
 
-def _price(step: RemedyChange, fix: FixReport) -> Iterator[str]:
+def _price(step: FixStep, fix: FixReport) -> Iterator[str]:
     if step.consequence:
         yield as_sentence(step.consequence)
     deleted = [change.object for change in fix.changes if "delete" in change.entry]

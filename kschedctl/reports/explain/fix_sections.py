@@ -1,4 +1,4 @@
-"""Lay out suggested fixes."""
+"""Lay out fixes."""
 
 from __future__ import annotations
 

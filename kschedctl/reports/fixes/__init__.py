@@ -1,1 +1,1 @@
-"""Suggested fixes in reports."""
+"""Fixes in reports."""

@@ -33,12 +33,12 @@ from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.fixes.cluster_edits import ClusterEditor
 from kschedctl.reports.fixes.edits import ReleaseEditor
 from kschedctl.reports.fixes.model import (
+    AddedNodes,
     Correction,
     FixChange,
     FixPlacement,
     FixReport,
-    RemedyChange,
-    RemedyNodes,
+    FixStep,
     without_kind,
 )
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
@@ -54,7 +54,7 @@ _KEPT_FIELD_SENTENCE: Final = "Only the live object has that field, so patch it 
 
 def fix_report(fix: Fix) -> FixReport:
     """Report a fix."""
-    steps: list[RemedyChange] = []
+    steps: list[FixStep] = []
     changes: list[FixChange] = []
     corrections: list[Correction] = []
     earlier: list[Change] = []
@@ -107,11 +107,11 @@ def _placement(fix: Fix) -> FixPlacement:
     )
 
 
-def _step_reports(fix: Fix, definitions: Definitions, earlier: Sequence[Change]) -> list[RemedyChange]:
+def _step_reports(fix: Fix, definitions: Definitions, earlier: Sequence[Change]) -> list[FixStep]:
     """Equal steps for several workloads become one, and so do all new nodes. The steps keep their order."""
     editor = ReleaseEditor(definitions.release)
     cluster_editor = ClusterEditor(definitions)
-    reports: list[RemedyChange] = []
+    reports: list[FixStep] = []
     steps = _with_separate_patches(_by_object(fix.steps), definitions)
     for text, equal_steps in group_pairs((step.text, step) for step in steps).items():
         if not text:
@@ -268,7 +268,7 @@ def _step_report(
     cluster_editor: ClusterEditor,
     scope: FixScope,
     earlier: Sequence[Change],
-) -> RemedyChange:
+) -> FixStep:
     """Report one step, or the same step in several workloads."""
     first = steps[0]
     changes = list(_change_reports(steps, definitions, earlier))
@@ -279,7 +279,7 @@ def _step_report(
     edits += cluster_edits
     cluster_commands = [] if cluster_edits else _commands(first, [change for change in changes if change.file is None])
     is_in_chart = not cluster_commands and any(edit.template for edit in edits)  # its edits say where it belongs
-    return RemedyChange(
+    return FixStep(
         kind=first.kind.value,
         text=_instruction(steps) if scope == "workload" else _with_places(steps),
         subject="" if len(steps) > 1 else first.subject,
@@ -364,9 +364,7 @@ def _sources(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterator[
             yield source
 
 
-def _new_nodes(
-    steps: Sequence[ChangeStep], definitions: Definitions, *, states_purpose: bool
-) -> Iterator[RemedyChange]:
+def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions, *, states_purpose: bool) -> Iterator[FixStep]:
     """Add up the nodes of all steps, by type and zone."""
     nodes = {node.name: node for node in definitions.cluster.all(Node)}
     names_zones = len({node.metadata.labels.get(ZONE) for node in nodes.values()}) > 1
@@ -392,7 +390,7 @@ def _new_nodes(
         riskiest = max(steps, key=lambda step: highest_risk([step]))
         purposes = list(dict.fromkeys(step.purpose for step in steps if step.purpose and states_purpose))
         purpose = f"The capacity is needed for {', and for '.join(purposes)}" if purposes else ""
-        yield RemedyChange(
+        yield FixStep(
             kind="new-node",
             text=at_the_cost_of(_losses(steps), separator.join(phrases)),
             subject="",
@@ -401,7 +399,7 @@ def _new_nodes(
             losses=_losses(steps),
             commands=[],
             nodes=[
-                RemedyNodes(name, zone, count)
+                AddedNodes(name, zone, count)
                 for name, count_by_zone in counts.items()
                 for zone, count in sorted(count_by_zone.items())
             ],

@@ -33,7 +33,7 @@ class Correction(ReportObject, frozen=True, kw_only=True):
     setting: Setting
 
 
-class RemedyNodes(ReportObject, frozen=True):
+class AddedNodes(ReportObject, frozen=True):
     """Copies of one node in one zone."""
 
     like: Annotated[str, doc("The existing node.")]
@@ -69,7 +69,7 @@ class ManifestEdit(ReportObject, frozen=True, kw_only=True):
     is_cluster_input: Annotated[bool, doc("Whether the file is a handwritten cluster, which is not applied.")] = False
 
 
-class RemedyChange(ReportObject, frozen=True, kw_only=True):
+class FixStep(ReportObject, frozen=True, kw_only=True):
     """One step of a fix, to read."""
 
     kind: Annotated[str, doc("The kind of fix, as named in a `--costs` file.")]
@@ -78,7 +78,7 @@ class RemedyChange(ReportObject, frozen=True, kw_only=True):
     risk: Annotated[str, doc("`safe`, `trade-off` or `disruptive`.")]
     consequence: Annotated[str, doc("What to expect from it.")]
     commands: Annotated[list[str], doc("Shell commands that make it, if kubectl can.")]
-    nodes: Annotated[list[RemedyNodes], doc("The nodes that it adds.")] = []
+    nodes: Annotated[list[AddedNodes], doc("The nodes that it adds.")] = []
     edits: Annotated[list[ManifestEdit], doc("The edits of manifests that make it.")] = []
     further_commands: Annotated[list[str], doc("If it has `edits`: the commands that are needed as well.")] = []
     losses: Annotated[list[ChangeLoss], doc("What it gives up, the worst first.")] = []
@@ -116,7 +116,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
         FixScope | None,
         doc("Whether it was sought for the whole question or one workload, or restates the command's own result."),
     ] = None
-    steps: Annotated[list[RemedyChange], doc("The changes as steps to read.")] = []
+    steps: Annotated[list[FixStep], doc("The changes as steps to read.")] = []
     kinds: Annotated[list[str], doc("The kinds of fix that it has, as named in a `--costs` file.")] = []
     harms: Annotated[list[Harm], doc("What its trial shows that it costs.")] = []
     removes_cause: Annotated[bool, doc("Whether what it was sought for passes, even if another problem remains.")] = (

@@ -82,7 +82,7 @@ def pool_reason_report(reason: NoScaleUpReason) -> PoolReason:
         pool=reason.pool or None,
         code=reason.code.value,
         message=reason.message,
-        remedy=reason.remedy,
+        remedy=reason.fix,
         requirement=reason.requirement,
         unusable_node=reason.unusable_node.name if reason.unusable_node else None,
         too_small=reason.is_too_small,

@@ -90,12 +90,12 @@ class KarpenterInputs:
         for pool in api_state.all(NodePool):
             if state := unusable_reason(pool) or _failed_domain_state(api_state, pool):
                 reason = _no_node_reason(NoScaleUpCode.UNAVAILABLE, state, pool.name)
-                remedy = (
+                fix = (
                     ""
                     if pool.is_ready
                     else f"Correct what the conditions of NodePool {pool.name} and its node class report"
                 )
-                self.unusable_pools.append(replace(reason, clause=f"it {state}", remedy=remedy))
+                self.unusable_pools.append(replace(reason, clause=f"it {state}", fix=fix))
             elif pool_problem := _node_class_problem(api_state, pool):
                 self.unusable_pools.append(_no_node_reason(NoScaleUpCode.UNAVAILABLE, pool_problem, pool.name))
             else:
@@ -304,7 +304,7 @@ def _stuck_claim_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUp
         f"{duration_phrase(age)} ({': '.join(filter(None, [condition.reason, condition.message]))})"
     )
     reason = _no_node_reason(NoScaleUpCode.UNAVAILABLE, message, claim.metadata.labels.get(NODE_POOL, ""))
-    return replace(reason, remedy=f"{repair.format(instance_type)}. Then delete NodeClaim {claim.name}")
+    return replace(reason, fix=f"{repair.format(instance_type)}. Then delete NodeClaim {claim.name}")
 
 
 def _failed_domain_state(api_state: ApiState, pool: NodePool) -> str:

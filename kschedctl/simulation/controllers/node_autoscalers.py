@@ -250,8 +250,8 @@ def _recorded_reason(
         if instance_type_refusal(text, pool) is EXCEEDS_LIMITS:
             return None  # the limits allow a node now, so the record only makes the result uncertain
         message = f"{autoscaler} recorded {shorten(text, _MAX_QUOTE, placeholder=' [...]')}"
-        remedy = _memory_step(api_state, pod, pool) or REFUSAL_STEPS[autoscaler]
-        return NoScaleUpReason(autoscaler, pool, code, message, remedy=remedy, is_recorded=True)
+        fix = _memory_step(api_state, pod, pool) or REFUSAL_STEPS[autoscaler]
+        return NoScaleUpReason(autoscaler, pool, code, message, fix=fix, is_recorded=True)
     return None
 
 
@@ -275,7 +275,7 @@ def _as_refused(reason: NoScaleUpReason, recorded: str) -> NoScaleUpReason:
         reason,
         code=NoScaleUpCode.INCOMPATIBLE,
         message=f"{reason.autoscaler} recorded that {refusal.meaning}",
-        remedy=f"{refusal.step.format(pool=reason.pool)}. For the details, pass --instance-types",
+        fix=f"{refusal.step.format(pool=reason.pool)}. For the details, pass --instance-types",
     )
 
 

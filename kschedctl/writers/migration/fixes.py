@@ -14,7 +14,7 @@ from msgspec import field
 
 from kschedctl.diagnosis.causes.steps.kinds import Proof
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject
-from kschedctl.reports.fixes.model import FixChange, FixPlacement, FixReport, RemedyChange
+from kschedctl.reports.fixes.model import FixChange, FixPlacement, FixReport, FixStep
 
 _Document = dict[str, Any]
 _ONE_POD_NOTES: Final = (" It was tested for one pod only.", "; verified for one pod only")
@@ -23,7 +23,7 @@ _ONE_POD_NOTES: Final = (" It was tested for one pod only.", "; verified for one
 class _Remedy(ReportObject, frozen=True, kw_only=True):
     """An entry of `remedies`: a fix for the whole question."""
 
-    changes: list[RemedyChange]
+    changes: list[FixStep]
     complete: bool
     remaining: list[str] = field(default_factory=list)
     depends_on_order: bool = False
@@ -135,7 +135,7 @@ def _from_remedy(remedy: _Remedy) -> FixReport:
 
 def _from_suggestion(suggestion: _Suggestion) -> FixReport:
     kinds = [change.kind for change in suggestion.changes]
-    step = RemedyChange(
+    step = FixStep(
         kind=kinds[0] if kinds else "",
         text=suggestion.text,
         subject=suggestion.unblocks and f"PodDisruptionBudget {suggestion.unblocks}",

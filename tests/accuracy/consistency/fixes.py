@@ -12,7 +12,7 @@ _NO_NODE = ("stays pending", "is down until")
 _FAVORED_KINDS = ("move", "move", "evict", "scale-down", "new-node", "priority", "request", "toleration")
 
 
-def suggestion_and_edit(case):
+def fix_and_edit(case):
     rng = case.rng("suggestion")
     pod = _unschedulable_pod(case.cluster, rng)
     # With the default costs, the first fix is nearly always a new node.

@@ -12,7 +12,7 @@ from tests.accuracy.consistency.case import (
     with_caveats,
     with_caveats_if_simulated,
 )
-from tests.accuracy.consistency.fixes import suggestion_and_edit
+from tests.accuracy.consistency.fixes import fix_and_edit
 from tests.accuracy.consistency.queues import queued_job_in_any_command
 from tests.support import manifests as m
 
@@ -287,5 +287,5 @@ PAIRINGS = {
     "capacity/scale": capacity_and_scale,
     "preempt/simulate": preempt_and_simulate,
     "preempt-victims/simulate": victims_and_simulate,
-    "suggestion/edit": suggestion_and_edit,
+    "suggestion/edit": fix_and_edit,
 }

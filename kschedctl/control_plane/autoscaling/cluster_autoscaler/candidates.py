@@ -173,7 +173,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
     def no_scale_up_reason(self, pod_class: int) -> NoScaleUpReason:
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
         filter_reasons = self.filter_reasons(pod_class)
-        remedy = ""
+        fix = ""
         clause = ""
         labels: tuple[tuple[str, str], ...] = ()
         if self.skip_reason is not None and not filter_reasons:
@@ -183,16 +183,16 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         if message and any(pod_class in fit.schedulable_classes for fit in self.zone_fits):
             zones = join_with_or([fit.template.zone for fit in self.known_fits])
             message += f", because the autoscaler expects a new node in {zones}; use one node group per zone"
-            remedy = f"Split node group {self.group.name} into one group per zone"
+            fix = f"Split node group {self.group.name} into one group per zone"
             clause = f"the autoscaler expects its next node in {zones}, where the pod cannot run"
         elif self._lacks_only_labels(pod_class):
             message = "its template lacks the labels that the pod selects, although the pod tolerates its taints"
             labels = tuple(self.best_fit.template.node.metadata.labels.items())
             is_other_cloud = any(key.startswith(_OTHER_CLOUDS) for key, _ in labels)
-            remedy = _DECLARE_LABELS.format(self.group.name, "" if is_other_cloud else _AWS_LABEL_TAG)
+            fix = _DECLARE_LABELS.format(self.group.name, "" if is_other_cloud else _AWS_LABEL_TAG)
         elif resource := self._undeclared_resource(pod_class):
             message = f"it is empty, and its template declares no {resource}"
-            remedy = _DECLARE_RESOURCE.format(resource=resource, group=self.group.name)
+            fix = _DECLARE_RESOURCE.format(resource=resource, group=self.group.name)
         elif mismatch := self._mismatch(pod_class):
             message = f"a new node would {mismatch}"
             clause = "the pod would not fit on a new one"
@@ -203,9 +203,9 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
             clause = overhead or "the pod would not fit on a new one"
         reason = replace(no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message), clause=clause)
         # NodeResourcesFit runs after the filters for taints and labels.
-        is_too_small = is_short and not remedy
+        is_too_small = is_short and not fix
         shortages = min((fit.shortages(pod_class) for fit in self.known_fits), key=len) if is_too_small else ()
-        return replace(reason, remedy=remedy, is_too_small=is_too_small, shortages=shortages, template_labels=labels)
+        return replace(reason, fix=fix, is_too_small=is_too_small, shortages=shortages, template_labels=labels)
 
 
 def no_scale_up_reason(group: str, code: NoScaleUpCode, message: str, *limits: PoolLimit) -> NoScaleUpReason:

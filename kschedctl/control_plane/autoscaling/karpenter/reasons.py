@@ -68,7 +68,7 @@ class PoolDiagnosis:
         keys = keys or [key for key in requirements if is_well_known(key) and key != NODE_POOL]
         message = "Karpenter recorded that its requirements exclude every available instance type"
         reason = self._new_reason(message + f": {_terms_text(requirements, keys)}" * bool(keys))
-        return self._with_remedy(reason, "more instance types", f". To find the requirement, {_INSTANCE_TYPES_HINT}")
+        return self._with_fix(reason, "more instance types", f". To find the requirement, {_INSTANCE_TYPES_HINT}")
 
     def _explain_limits(self, host_fit: HostFit) -> NoScaleUpReason:
         _, labels, type_options = host_fit
@@ -148,11 +148,11 @@ class PoolDiagnosis:
             values = () if required_values.is_complement else sorted(required_values.values)
             labels = _shareable((key, value) for value in values)
             if key in (ARCH, OS) or (values and not labels):
-                return replace(reason, remedy=f"Add a NodePool for {demand}, with a taint that this pod tolerates")
+                return replace(reason, fix=f"Add a NodePool for {demand}, with a taint that this pod tolerates")
             subnet_zones = self._class_types.subnet_zones
             if key == ZONE and subnet_zones and not any(zone in required_values for zone in subnet_zones):
-                return self._with_remedy(reason, demand, ", and select a subnet there in its node class")
-            return self._with_remedy(replace(reason, missing_labels=labels), demand)
+                return self._with_fix(reason, demand, ", and select a subnet there in its node class")
+            return self._with_fix(replace(reason, missing_labels=labels), demand)
         if allowed_values is not None or is_well_known(key):
             return self._new_reason(f"{message}, which conflicts with the pod's node selection")
         # Another provider may set labels of its own.
@@ -183,10 +183,10 @@ class PoolDiagnosis:
             reason = self._new_reason(message)
             pool_zones = self._template.labels.requirements.get(ZONE, ANY_VALUE)
             if any(zone in pool_zones for zone in self._class_types.subnet_zones):
-                return replace(reason, remedy=f"Select {subnet_step}")
+                return replace(reason, fix=f"Select {subnet_step}")
             labels = tuple((ZONE, zone) for zone in sorted(self._class_types.subnet_zones))
             reason = replace(reason, missing_labels=labels)
-            return self._with_remedy(reason, f"zone {subnet_zones}", f", or select {subnet_step}")
+            return self._with_fix(reason, f"zone {subnet_zones}", f", or select {subnet_step}")
         if unstated_label := self._unstated_label(requirements):
             message = f"some instance types do not state the label {unstated_label}; {_INSTANCE_TYPES_HINT}"
             return self._new_reason(message, NoScaleUpCode.UNKNOWN)
@@ -206,7 +206,7 @@ class PoolDiagnosis:
         if launchable_types:
             message = "too few instance types for minValues"
             reason = replace(self._new_reason(message), clause=f"it has {message}")
-            return self._with_remedy(reason, "more instance types", ", or lower minValues")
+            return self._with_fix(reason, "more instance types", ", or lower minValues")
         keys = conflicting_keys(type_table, requirements)
         text = f"has {_terms_text(requirements, keys)}" if keys else "is available"
         reason = self._reason_with_partial_caveat(f"no instance type {text}", requirements)
@@ -219,11 +219,11 @@ class PoolDiagnosis:
 
     def _explain_unknown_resource(self, resource: str) -> NoScaleUpReason:
         message = f"Karpenter knows no instance type with {resource}, which nodes advertise only after they start"
-        remedy = (
+        fix = (
             f"Add a NodeOverlay for NodePool {self._template.pool.name} with {resource} in spec.capacity, "
             "and turn on Karpenter's NodeOverlay feature gate"
         )
-        return replace(self._new_reason(message), clause=message, remedy=remedy, unknown_resource=resource)
+        return replace(self._new_reason(message), clause=message, fix=fix, unknown_resource=resource)
 
     def _explain_contradiction(self, requirements: Requirements, keys: Sequence[str]) -> NoScaleUpReason:
         if len(keys) > 1:
@@ -231,7 +231,7 @@ class PoolDiagnosis:
         else:
             message = f"its requirements and labels allow no value of {keys[0]}"
         step = f"Correct {' or '.join(reversed(keys))} in {self._setting}"
-        return replace(self._new_reason(message), remedy=step, requirement=keys[-1])
+        return replace(self._new_reason(message), fix=step, requirement=keys[-1])
 
     def _large_enough_types(self) -> int:
         """Return the types whose allocatable resources cover the pod, in any NodePool and before DaemonSets."""
@@ -263,7 +263,7 @@ class PoolDiagnosis:
                 labels.append((key, values[0]))
         reason = replace(reason, missing_labels=_shareable(labels))
         allowed = " or ".join(options.values()) or "instance types that fit the pod"
-        return replace(self._with_remedy(reason, allowed, alternative), requirement=next(iter(options), ""))
+        return replace(self._with_fix(reason, allowed, alternative), requirement=next(iter(options), ""))
 
     def _unstated_label(self, requirements: Requirements) -> str:
         """Return a required label whose value is unknown for a type that matches in every other respect."""
@@ -322,12 +322,12 @@ class PoolDiagnosis:
     def _setting(self) -> str:
         return f"spec.template.spec.requirements of NodePool {self._template.pool.name}"
 
-    def _with_remedy(self, reason: NoScaleUpReason, allowed: str, alternative: str = "") -> NoScaleUpReason:
+    def _with_fix(self, reason: NoScaleUpReason, allowed: str, alternative: str = "") -> NoScaleUpReason:
         pool = self._template.pool
         if platform := platform_that_owns(pool.name, pool.spec.template.spec.node_class_ref.group):
-            remedy = f"Add a NodePool that allows {allowed}{alternative}. {platform} lets no one edit {pool.name}"
-            return replace(reason, remedy=remedy, missing_labels=())
-        return replace(reason, remedy=f"Allow {allowed} in {self._setting}{alternative}")
+            fix = f"Add a NodePool that allows {allowed}{alternative}. {platform} lets no one edit {pool.name}"
+            return replace(reason, fix=fix, missing_labels=())
+        return replace(reason, fix=f"Allow {allowed} in {self._setting}{alternative}")
 
     def _new_reason(
         self, message: str, code: NoScaleUpCode = NoScaleUpCode.INCOMPATIBLE, limits: tuple[PoolLimit, ...] = ()

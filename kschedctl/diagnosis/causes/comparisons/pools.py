@@ -53,7 +53,7 @@ def compare_pool(facts: PodFacts, reason: NoScaleUpReason) -> list[Mismatch]:
         # The pool launches nothing at all, because of its fixed size or else because of its node class.
         path = ("spec", "replicas") if pool.spec.replicas is not None else (*_TEMPLATE, "nodeClassRef")
         return [Mismatch(None, field_of(pool, *path), distance=Distance.TRANSIENT)]
-    return [Mismatch(None, requirements_field)] if reason.remedy else []
+    return [Mismatch(None, requirements_field)] if reason.fix else []
 
 
 def _limit_mismatch(facts: PodFacts, pool: NodePool, resource: str) -> Mismatch:

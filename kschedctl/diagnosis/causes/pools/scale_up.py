@@ -115,7 +115,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         if not is_at_limit(self.reason):
-            return self.reason.remedy
+            return self.reason.fix
         limit = self.reason.limits[0]
         pool = pool_title(self.reason.autoscaler, self.reason.pool)
         if limit.cluster_wide:
@@ -165,7 +165,7 @@ def with_pool_reasons(cause: BlockCause, pod: Pod, reasons: Sequence[NoScaleUpRe
 def _own_pool_offer(cause: BlockCause, pools: OwnPools) -> PoolDoesNotGrow | Remark | None:
     """Return a cause that blames the pod's pool, if a known change would let the pool grow.
 
-    A refusal without a known remedy is only a remark, so that the advice for the symptom remains.
+    A refusal without a known fix is only a remark, so that the advice for the symptom remains.
     """
     reason = next(_informative_refusals(cause, pools), None)
     if reason is None:
@@ -193,13 +193,13 @@ def _node_pool_field(reason: NoScaleUpReason) -> str:
 
 
 def _informative_refusals(cause: BlockCause, pools: OwnPools) -> Iterator[NoScaleUpReason]:
-    """Yield the refusals that say more than the existing nodes do, those with a known remedy first."""
-    yield from (reason for reason in (*pools.own, *pools.near) if is_at_limit(reason) or reason.remedy)
+    """Yield the refusals that say more than the existing nodes do, those with a known fix first."""
+    yield from (reason for reason in (*pools.own, *pools.near) if is_at_limit(reason) or reason.fix)
     yield from (reason for reason in pools.own if reason.code in (NoScaleUpCode.LIMIT, NoScaleUpCode.UNAVAILABLE))
     for reason in pools.own:
         if reason.is_too_small and cause.code in _SELECTOR_CODES:  # a selector that matches an empty pool is correct
             pool = pool_title(reason.autoscaler, reason.pool)
-            yield replace(reason, remedy=f"Lower the pod's requests, or give {pool} an instance type that fits them")
+            yield replace(reason, fix=f"Lower the pod's requests, or give {pool} an instance type that fits them")
 
 
 def _has_faulty_nodes(symptom: BlockCause) -> bool:

@@ -57,7 +57,7 @@ def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSt
         steps: list[CandidateStep | None] = []
         leaves_share = False
         for resource_name in short_resources:
-            max_request = int(_max_suggested_request(context, resource_name)[rows_to_fit].min())
+            max_request = int(_max_offered_request(context, resource_name)[rows_to_fit].min())
             is_last = resource_name == short_resources[-1]
             step = lower_request_step(context, resource_name, max_request, is_last=is_last)
             leaves_share |= bool(max_request < context.free(resource_name)[rows_to_fit].min())
@@ -104,7 +104,7 @@ def _rows_of_pending_daemon_set_pods(context: FixContext) -> Iterator[int]:
                 yield row
 
 
-def _max_suggested_request(context: FixContext, resource_name: str) -> Ints:
+def _max_offered_request(context: FixContext, resource_name: str) -> Ints:
     """Return the largest request to suggest for each node: its free amount, but at most 90% of its allocatable.
 
     The other 10% is left for system pods. A pod may take all of an extended resource or of the huge pages.
@@ -193,7 +193,7 @@ def _closest_node_per_shortage(context: FixContext, node_rows: Ints) -> Iterator
     resource_names = list(context.requests)
     is_short = np.array([context.free(name)[node_rows] < context.requests[name] for name in resource_names], bool)
     missing_fractions = [
-        1 - _max_suggested_request(context, name)[node_rows] / context.requests[name] for name in resource_names
+        1 - _max_offered_request(context, name)[node_rows] / context.requests[name] for name in resource_names
     ]
     # The arrays above are indexed by resource and then by node. A node's shortfall sums the fractions that it lacks.
     shortfall = (np.array(missing_fractions) * is_short).sum(axis=0)

@@ -23,7 +23,7 @@ from kschedctl.objects.pods.pod_requests import CPU, MEMORY, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.text.phrases import format_names
 from kschedctl.operations.gate.charts.value_search import Objects
-from kschedctl.reports.fixes.model import FixChange, FixReport, ManifestEdit, RemedyChange
+from kschedctl.reports.fixes.model import FixChange, FixReport, FixStep, ManifestEdit
 from kschedctl.simulation.session import Session
 from kschedctl.sources.namespacing import with_default_namespace
 from kschedctl.sources.parsing.line_map import FieldPath
@@ -152,7 +152,7 @@ def _fix(
     cuts: list[SampledCut] = []
     if session and session.samples:
         cuts += (cut for key, patch in patches for cut in _sampled_cuts(session, key, objects[key], patch))
-    step = RemedyChange(
+    step = FixStep(
         kind=kind.value,
         text=f"Lower the {nouns} of {names} to what fits",
         subject="",

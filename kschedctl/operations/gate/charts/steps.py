@@ -28,7 +28,7 @@ from kschedctl.operations.gate.charts.value_search import FieldChange, ValueSear
 from kschedctl.operations.gate.scenario import ScenarioRun
 from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.standing import Standing
-from kschedctl.reports.fixes.model import FixReport, HelmValue, ManifestEdit, RemedyChange
+from kschedctl.reports.fixes.model import FixReport, FixStep, HelmValue, ManifestEdit
 from kschedctl.reports.gate.model import ScenarioResult
 from kschedctl.sources.parsing.line_map import path_text
 from kschedctl.sources.parsing.provenance import COMMAND_LINE
@@ -151,9 +151,7 @@ class ChartSteps:
     def _search(self) -> ValueSearch:
         return ValueSearch(self._client.files, self._client.values, self._client.defaults, self._session.objects)
 
-    def _steps(
-        self, steps: Sequence[RemedyChange], values: dict[FieldChange, list[ValueChange]]
-    ) -> list[RemedyChange]:
+    def _steps(self, steps: Sequence[FixStep], values: dict[FieldChange, list[ValueChange]]) -> list[FixStep]:
         """Give each value to the step that edits its field. One that an earlier value has made needless goes."""
         changes_by_step: dict[int, list[tuple[NamedObject, ValueChange]]] = {}
         edits = [(index, edit) for index, step in enumerate(steps) for edit in step.edits if self._is_in_chart(edit)]
@@ -169,7 +167,7 @@ class ChartSteps:
             if changes_by_step.get(index) or not any(map(self._is_in_chart, step.edits))
         ]
 
-    def _step(self, step: RemedyChange, changes: Sequence[tuple[NamedObject, ValueChange]]) -> RemedyChange:
+    def _step(self, step: FixStep, changes: Sequence[tuple[NamedObject, ValueChange]]) -> FixStep:
         described = [self._edit(subject, change) for subject, change in changes]
         flags = [line for edit, _ in described if edit.file == COMMAND_LINE for line in edit.added]
         edits = [edit for edit, _ in described if edit.file != COMMAND_LINE or not edit.added]

@@ -99,9 +99,9 @@ class CandidateFinder(Struct, frozen=True):
 
     def for_group(self, session: Session, pod: Pod | PodRecord, new_members: Sequence[Pod] = ()) -> PodToFix:
         """Return the candidates that schedule a pod with its pod group."""
-        from kschedctl.diagnosis.advice.group_candidates import group_suggestions  # most clusters have no pod groups
+        from kschedctl.diagnosis.advice.group_candidates import pod_group_fixes  # most clusters have no pod groups
 
-        advice = group_suggestions(
+        advice = pod_group_fixes(
             session, pod, new_members, search_limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes
         )
         blocked = self.pod_to_fix(session, pod, advice.equivalent_pods)

@@ -134,7 +134,7 @@ def failures_of_checks(
     refused = {
         WorkloadKey.parse(title): blocked_by_caveat(blocker).reason
         for blocker in reversed(blockers)
-        if blocker.stage and blocker.suggests_changes
+        if blocker.stage and blocker.offers_changes
         for title in blocker.workloads
     }
     return FixOutcome(is_blocked=is_blocked or bool(blockers), refused=refused)

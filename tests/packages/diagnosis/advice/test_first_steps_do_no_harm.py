@@ -10,7 +10,7 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.reports.diagnostic.next_step import step_of_fix
-from kschedctl.reports.fixes.model import FixReport, RemedyChange
+from kschedctl.reports.fixes.model import FixReport, FixStep
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.writers.report_kinds import REPORT_KINDS
@@ -57,7 +57,7 @@ def test_new_node_precedes_deleting_a_deadlocked_job():
     ("command", "start"), [("printf %s '{}' | kubectl create -f -", "Run"), ("kubectl delete pod db-0", "Apply")]
 )
 def test_new_object_precedes_the_manifest_that_uses_it(command, start):
-    step = RemedyChange(
+    step = FixStep(
         kind="priority", text="", subject="", risk="safe", consequence="", commands=[], further_commands=[command]
     )
     fix = FixReport(text="", proof="passes", risk="safe", helps=[], changes=[], steps=[step])

@@ -22,7 +22,7 @@ from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from tests.support.applied_fixes import fix_works, suggest_fixes, typed
+from tests.support.applied_fixes import find_pod_fixes, fix_works, typed
 
 _FILES = ("node", "resources", "topology", "affinity", "volumes", "limits", "dra")
 
@@ -55,7 +55,7 @@ def suggested():
                 pod = with_manifest(msgspec.convert(data, Pod), data)
                 with evaluate_pod(session, pod) as decision:
                     if not isinstance(decision, AdmissionRejection) and decision.outcome is Outcome.UNSCHEDULABLE:
-                        made = suggest_fixes(session, pod, decision, limits=SearchLimits(allow_disruptive=True))
+                        made = find_pod_fixes(session, pod, decision, limits=SearchLimits(allow_disruptive=True))
                         result[name].append((scenario, data, session, made))
     return result
 

@@ -8,7 +8,7 @@ from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupMembe
 from kschedctl.control_plane.scheduler.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
-from kschedctl.diagnosis.advice.group_candidates import group_suggestions
+from kschedctl.diagnosis.advice.group_candidates import pod_group_fixes
 from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS
 from tests.support.applied_fixes import failing_group_fixes
 from tests.support.builders import made, node, pod, session
@@ -24,7 +24,7 @@ def _advice(objects, pods, *, version=V1_37, gates=None):
     loaded = session(objects, version=version, gates=on, every_failure=True)
     asked = [made(item) for item in pods]
     before = len(loaded.cluster.pods.records)
-    result = group_suggestions(loaded, asked[0], asked, search_limits=FULL_LIMITS)
+    result = pod_group_fixes(loaded, asked[0], asked, search_limits=FULL_LIMITS)
     assert len(loaded.cluster.pods.records) == before
     assert failing_group_fixes(objects, pods, result, loaded) == []
     return result
@@ -143,7 +143,7 @@ def test_fix_for_pending_group_must_schedule_the_requested_pod():
     objects = [node("n1", cpu="2"), group("g", 3, version="1.37"), *members("g", 3, cpu="2")]
     loaded = session(objects, version=V1_37, gates=GATES["1.37"], every_failure=True)
     asked = loaded.find("default", "g-1")
-    texts = [item.text for item in group_suggestions(loaded, asked, search_limits=FULL_LIMITS).fixes]
+    texts = [item.text for item in pod_group_fixes(loaded, asked, search_limits=FULL_LIMITS).fixes]
     assert "Lower minCount to 1" not in texts  # g-0 would be scheduled instead
     assert "Lower the cpu request to 666m for each of its 3 pods" in texts
 
@@ -153,10 +153,10 @@ def test_group_pods_added_after_loading_are_counted_once():
     records = [loaded.add_candidate(made(item)) for item in members("g", 2)]
     for record in records:
         GroupMembers.for_cluster(loaded.cluster).add_queued_pod(record)
-    assert [item.text for item in group_suggestions(loaded, records[0], search_limits=FULL_LIMITS).fixes] == [
+    assert [item.text for item in pod_group_fixes(loaded, records[0], search_limits=FULL_LIMITS).fixes] == [
         "Lower minCount to 2"
     ]
 
 
-def test_schedulable_group_gets_no_suggestions():
+def test_schedulable_group_gets_no_fixes():
     assert _texts([node("n1"), group("g", 2, version="1.37")], members("g", 2)) == []

@@ -25,7 +25,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pods.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from tests.support.applied_fixes import suggest_fixes
+from tests.support.applied_fixes import find_pod_fixes
 from tests.support.builders import Data, made, node, pod, session
 
 _CLUSTERS = 300
@@ -269,7 +269,7 @@ def _rank_by_cost_alone(monkeypatch):
 def _by_cost(loaded, candidate, decision):
     costs = {**COSTS, "device-drop": 99}  # with the default costs, a preemption comes last whatever it costs
     limits = SearchLimits(max_fixes=1, allow_disruptive=True)
-    return suggest_fixes(loaded, candidate, decision, limits=limits, costs=costs)
+    return find_pod_fixes(loaded, candidate, decision, limits=limits, costs=costs)
 
 
 def _unschedulable_cases(seeds):

@@ -12,7 +12,7 @@ from kschedctl.diagnosis.causes.steps.costs import parse_costs
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.errors import UnsupportedError, UsageError
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from tests.support.applied_fixes import fix_commands, fix_works, suggest_fixes
+from tests.support.applied_fixes import find_pod_fixes, fix_commands, fix_works
 from tests.support.builders import ZONE, made, node, pod, session
 
 _REPLICA_SET = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}
@@ -28,7 +28,7 @@ _SPREAD = {
 def _suggested(objects, candidate, **more):
     loaded = session(objects, every_failure=True)
     with evaluate_pod(loaded, made(candidate)) as decision:
-        result = suggest_fixes(loaded, made(candidate), decision, **{"limits": FULL_LIMITS} | more)
+        result = find_pod_fixes(loaded, made(candidate), decision, **{"limits": FULL_LIMITS} | more)
     assert all(fix_works(objects, candidate, fix, loaded) for fix in result)
     return result
 
@@ -133,7 +133,7 @@ def test_fix_reports_the_node_that_a_fresh_scheduling_run_would_pick():
     candidate = made(pod("new", affinity=required))
     loaded = session(objects, every_failure=True, tie_break=TieBreak.UPSTREAM)
     with evaluate_pod(loaded, candidate) as decision:
-        result = suggest_fixes(loaded, candidate, decision, limits=FULL_LIMITS)
+        result = find_pod_fixes(loaded, candidate, decision, limits=FULL_LIMITS)
     assert {fix.text: fix.verification.node for fix in result}["Remove node affinity metadata.name In [n3]"] == "n1"
 
 
@@ -145,7 +145,7 @@ def test_fix_that_cannot_be_simulated_is_not_suggested(monkeypatch):
     candidate = made(pod("new"))
     with evaluate_pod(loaded, candidate) as decision:
         monkeypatch.setattr(Scheduler, "decide", panics)
-        assert suggest_fixes(loaded, candidate, decision) == []
+        assert find_pod_fixes(loaded, candidate, decision) == []
 
 
 def test_fixes_keep_runtime_class():
@@ -290,7 +290,7 @@ def test_node_selector_fix_for_an_existing_pod_uses_replace_force():
     assert "kubectl replace --force" in fix_commands(result[0], home)[0]
 
 
-def test_schedulable_pod_gets_no_suggestions():
+def test_schedulable_pod_gets_no_fixes():
     assert not _suggested([node("n1")], pod("new"))
 
 

@@ -6,7 +6,7 @@ from kschedctl import Cluster
 from kschedctl.diagnosis.advice.search_limits import SearchLimits
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from tests.support import manifests as m
-from tests.support.applied_fixes import suggest_fixes
+from tests.support.applied_fixes import find_pod_fixes
 from tests.support.cases import container, parsed
 from tests.support.input_files import write_list
 
@@ -30,7 +30,7 @@ def test_no_fix_edits_a_rule_that_the_pod_does_not_state(name, tmp_path):
     (admitted,) = parsed(m.pod("web", m.pod_spec(100) | RULES[name]))
 
     with evaluate_pod(session, admitted) as decision:
-        fixes = suggest_fixes(session, written, decision, limits=SearchLimits(allow_disruptive=True))
+        fixes = find_pod_fixes(session, written, decision, limits=SearchLimits(allow_disruptive=True))
 
     assert bool(fixes) == (name not in WITHOUT_FIX)
     assert {kind for fix in fixes for kind in fix.kinds} <= {"new-node", "label-node", "evict"}

@@ -10,7 +10,7 @@ import yaml
 from kschedctl.objects.patches.json_patch import add_op, apply_patch, remove_op
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.fixes.edits import ReleaseEditor
-from kschedctl.reports.fixes.model import FixReport, RemedyChange
+from kschedctl.reports.fixes.model import FixReport, FixStep
 from kschedctl.reports.layout.paragraphs import edit_lines
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.manifests import load_manifests
@@ -52,7 +52,7 @@ def action(text, *operations, file="web.yaml"):
     Path("web.yaml").write_text(text)
     release = load_manifests([file], stdin=io.BytesIO(text.encode()))
     edits = ReleaseEditor(release).edits([JsonPatch("shop/Pod/web", operations)])
-    step = RemedyChange(kind="typo", text="Edit", subject="", risk="safe", consequence="", commands=["x"], edits=edits)
+    step = FixStep(kind="typo", text="Edit", subject="", risk="safe", consequence="", commands=["x"], edits=edits)
     return step_of_fix(FixReport(text="", proof="passes", risk="safe", helps=[], changes=[], steps=[step])).actions[0]
 
 

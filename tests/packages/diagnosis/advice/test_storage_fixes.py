@@ -8,7 +8,7 @@ from kschedctl.diagnosis.advice.patch_target import PatchTarget
 from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from tests.support.applied_fixes import fix_commands, fix_works, suggest_fixes
+from tests.support.applied_fixes import find_pod_fixes, fix_commands, fix_works
 from tests.support.builders import ZONE, made, node, pod, session
 
 _BOUND = {"pv.kubernetes.io/bind-completed": "yes"}
@@ -82,7 +82,7 @@ def _in_zone(*zones):
 def _suggested(objects, candidate):
     loaded = session(objects, every_failure=True)
     with evaluate_pod(loaded, made(candidate)) as decision:
-        result = suggest_fixes(loaded, made(candidate), decision, limits=FULL_LIMITS)
+        result = find_pod_fixes(loaded, made(candidate), decision, limits=FULL_LIMITS)
     assert all(fix_works(objects, candidate, fix, loaded) for fix in result)
     return result
 

@@ -11,7 +11,7 @@ from kschedctl.diagnosis.causes.volumes import pvc_fixes
 @pytest.mark.parametrize(
     "names",
     [
-        pytest.param(candidates._GENERATOR_BY_PLUGIN, id="remedies"),
+        pytest.param(candidates._GENERATOR_BY_PLUGIN, id="fixes"),
         pytest.param(pvc_fixes._PLUGINS, id="plugins that read claims"),
         pytest.param(new_node_fixes._STORAGE_PLUGINS, id="plugins that keep pods where their storage is"),
     ],
