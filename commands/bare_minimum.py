@@ -12,9 +12,9 @@ from .messages import print_stderr
 def warn_of_bare_minimum(report: object, output_text: str, *, is_saved: bool = False) -> None:
     """Warn if a report is such a plan. `output_text` starts the sentence, as in `-o name prints`."""
     if isinstance(report, NodePlan | Consolidation) and (risk := _risk(report)):
-        remedy = "Run plan again with" if is_saved else "Add"
+        action = "Run plan again with" if is_saved else "Add"
         print_stderr(
-            f"{output_text} the bare minimum, with which {risk}. {remedy} --survive today for the recommended plan.",
+            f"{output_text} the bare minimum, with which {risk}. {action} --survive today for the recommended plan.",
             "warning",
         )
 

@@ -106,7 +106,7 @@ class FixOptions(Struct, frozen=True):
 def explain(
     context: typer.Context,
     node_options: NodeOptions,
-    suggestions: FixOptions,
+    fix_options: FixOptions,
     candidates: ManifestOptions,
     changes: ChangeOptions,
     cluster: SinceClusterOptions,
@@ -172,7 +172,7 @@ def explain(
         )
         return print_version_comparison(version_results, report)
     write_report = writer_for(WRITERS, report.output)
-    costs = suggestions.fix_costs()
+    costs = fix_options.fix_costs()
     nodes = node_options.selected_nodes()
     with collect_timings(timing) as timings:
         loaded = None
@@ -202,7 +202,7 @@ def explain(
             lists_nodes = may_list_nodes and is_node_list(references, loaded, candidates.namespace)
             node_names = [] if lists_nodes else named_nodes(split_arguments(pods)[1], paths, selector)
             if node_names is not None:
-                if nodes or suggestions != FixOptions():
+                if nodes or fix_options != FixOptions():
                     raise UsageError(_ONLY_FOR_PODS)
                 return print_node_results(prepared_changes.apply_to(loaded), node_names, selector, report, fix_file)
         selection = select_pods(
@@ -222,8 +222,8 @@ def explain(
         if selection.pending and selection.requests and report.output is Format.NAME and not report.quiet:
             print_stderr("-o name prints only each pod's node. simulate -o name also prints the pod.", "hint")
         node_count = selection.requests[0].cluster.session.cluster.nodes.count if selection.requests else 0
-        search_limits = FULL_LIMITS if suggestions.suggest else default_limits_for(len(selection.requests), node_count)
-        has_details = suggestions.suggest or nodes is not None
+        search_limits = FULL_LIMITS if fix_options.suggest else default_limits_for(len(selection.requests), node_count)
+        has_details = fix_options.suggest or nodes is not None
         searches = selection.shows_reports(report, has_details=has_details)
         with_capacities = report.includes_node_details and not selection.pending
 

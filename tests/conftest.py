@@ -58,7 +58,7 @@ def pytest_configure(config):
     if corpus and not any((corpus / folder).is_dir() for folder in CORPUS_FOLDERS):
         raise pytest.UsageError(f"--corpus: {corpus} has none of the folders {', '.join(CORPUS_FOLDERS)}")
     gc.set_threshold(100_000, 10, 100)
-    # A failed suggestion search fails a test that runs the program in a subprocess, too.
+    # A failed search for fixes fails a test that runs the program in a subprocess, too.
     os.environ["PYTHONWARNINGS"] = "error:internal error"
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)

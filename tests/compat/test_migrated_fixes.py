@@ -10,7 +10,7 @@ from kschedctl.errors import InputError
 from kschedctl.writers.saved_reports import read_saved_reports
 
 RELEASES = Path(__file__).parent / "releases"
-EXPLANATION = RELEASES / ""
+EXPLANATION = RELEASES / "fb8a2031/reports/explain.json"
 FORMER_KEYS = ("remedies", "suggestions", "mayChangeAnswer")
 REPORTS = [path for path in sorted(RELEASES.glob("*/reports/*.json")) if not path.name.endswith("-objects.json")]
 

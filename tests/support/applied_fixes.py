@@ -49,11 +49,11 @@ def one_pod_fixes(pod_trials, target, definitions) -> list[Fix]:
     return fixes_for_one_cycle(blocked, CandidateFinder(definitions, limits=FULL_LIMITS))
 
 
-def apply_fix(objects: Sequence[Data], pod: Data, suggestion: Fix) -> tuple[list[Data], Data]:
-    """Return the manifests and the pod with a suggestion applied."""
+def apply_fix(objects: Sequence[Data], pod: Data, fix: Fix) -> tuple[list[Data], Data]:
+    """Return the manifests and the pod with a fix applied."""
     result = deepcopy(list(objects))
     candidate = deepcopy(pod)
-    for change in suggestion.steps:
+    for change in fix.steps:
         for edit in change.edits:
             match edit.edit if isinstance(edit, ControllerEffect) else edit:
                 case PodPatch(operations):
@@ -77,7 +77,7 @@ def apply_fix(objects: Sequence[Data], pod: Data, suggestion: Fix) -> tuple[list
 def failing_group_fixes(
     objects: Sequence[Data], pods: Sequence[Data], advice: GroupAdvice, like: Session
 ) -> list[str]:
-    """Apply each suggestion for the first pod's group, and describe those that do not work.
+    """Apply each fix for the first pod's group, and describe those that do not work.
 
     Args:
         objects: The cluster.
@@ -165,9 +165,9 @@ def selected_node(objects: Sequence[Data], pod: Data, like: Session, **more: Any
         return result.selected_node
 
 
-def fix_works(objects: Sequence[Data], pod: Data, suggestion: Fix, like: Session) -> bool:
-    """Check that applying the suggestion schedules the pod on the predicted node."""
-    return selected_node(*apply_fix(objects, pod, suggestion), like) == suggestion.verification.node
+def fix_works(objects: Sequence[Data], pod: Data, fix: Fix, like: Session) -> bool:
+    """Check that applying the fix schedules the pod on the predicted node."""
+    return selected_node(*apply_fix(objects, pod, fix), like) == fix.verification.node
 
 
 def find_pod_fixes(session, pod, decision, **options):
@@ -180,9 +180,9 @@ def find_pod_fixes(session, pod, decision, **options):
     return [fix.steps[0].origin for fix in fixes]
 
 
-def fix_commands(suggestion, target, objects=()):
-    """Return the commands of a suggestion for a pod that is defined in the cluster, or in the target's file."""
+def fix_commands(fix, target, objects=()):
+    """Return the commands of a fix for a pod that is defined in the cluster, or in the target's file."""
     pod = Pod(metadata=ObjectMeta(name=target.target.name, namespace=target.target.namespace))
     release = ManifestSet((pod,), (Place(target.file),)) if target.file else ManifestSet()
-    (fix,) = one_pod_fixes([suggestion], target, Definitions(release, Store(objects)))
-    return fix_report(fix).steps[0].commands
+    (defined,) = one_pod_fixes([fix], target, Definitions(release, Store(objects)))
+    return fix_report(defined).steps[0].commands

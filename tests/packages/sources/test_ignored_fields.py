@@ -1,4 +1,4 @@
-"""Fields that real objects carry and scheduling ignores change no verdict and no suggestion."""
+"""Fields that real objects carry and scheduling ignores change no verdict and no fix."""
 
 import copy
 import json

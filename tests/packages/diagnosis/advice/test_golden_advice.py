@@ -45,7 +45,7 @@ def _session(scenario):
 
 @pytest.fixture(scope="module")
 def suggested():
-    """Return `(scenario, pod, suggestions)` for every unschedulable pod, by file."""
+    """Return `(scenario, pod, fixes)` for every unschedulable pod, by file."""
     result = {}
     for name in _FILES:
         result[name] = []

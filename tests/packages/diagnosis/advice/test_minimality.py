@@ -303,7 +303,7 @@ def test_no_pair_of_changes_is_cheaper_than_the_suggested_fix(part):
     tried = 0
     for seed, loaded, candidate, decision in _unschedulable_cases(range(part, _CLUSTERS_FOR_PAIRS, 3)):
         prover = FixVerifier(loaded, candidate)
-        # Without a suggestion, no pair that is cheaper than deleting a pod may work.
+        # Without a fix, no pair that is cheaper than deleting a pod may work.
         best = min((fix.cost for fix in _by_cost(loaded, candidate, decision)), default=COSTS["evict"])
         singles = [change for change in _single_changes(prover) if change.kind != "priority"]
         for pair in combinations(singles, 2):
