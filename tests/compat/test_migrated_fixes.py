@@ -1,5 +1,6 @@
 """What earlier releases stored under former keys is in today's keys once a report is opened."""
 
+import gzip
 import json
 from pathlib import Path
 
@@ -10,9 +11,14 @@ from kschedctl.errors import InputError
 from kschedctl.writers.saved_reports import read_saved_reports
 
 RELEASES = Path(__file__).parent / "releases"
-EXPLANATION = RELEASES / "fb8a2031/reports/explain.json"
+EXPLANATION = RELEASES / "e71f75c/reports/explain-nowhere.json.gz"
 FORMER_KEYS = ("remedies", "suggestions", "mayChangeAnswer")
-REPORTS = [path for path in sorted(RELEASES.glob("*/reports/*.json")) if not path.name.endswith("-objects.json")]
+REPORTS = [path for path in sorted(RELEASES.glob("*/reports/*.json*")) if not path.name.endswith("-objects.json")]
+
+
+def read(path):
+    content = path.read_bytes()
+    return json.loads(gzip.decompress(content) if path.suffix == ".gz" else content)
 
 
 def opened(path):
@@ -54,7 +60,7 @@ def assert_has_remedy(fixes, remedy):
 def test_nothing_under_a_former_key_is_lost():
     checked_keys = set()
     for path in REPORTS:
-        document = json.loads(path.read_text())
+        document = read(path)
         for stored, current in parts(document["items"] if document["kind"] == "List" else [document], opened(path)):
             assert current.keys().isdisjoint(FORMER_KEYS)
             checked_keys.update(key for key in FORMER_KEYS if stored.get(key))
@@ -70,7 +76,7 @@ def test_nothing_under_a_former_key_is_lost():
 
 @pytest.fixture
 def explanation():
-    document = json.loads(EXPLANATION.read_text())
+    document = read(EXPLANATION)
     return document["items"][0] if document["kind"] == "List" else document
 
 
