@@ -30,9 +30,9 @@ def test_cel_library_is_required_only_on_platforms_with_a_wheel(platform, has_wh
     assert REQUIRED["cel-expr-python"].marker.evaluate(dict(zip(keys, platform.split(), strict=True))) is has_wheel
 
 
-def test_plan_needs_no_extra_and_extras_keep_their_names():
+def test_plan_needs_no_extra_and_documented_extras_exist():
     assert REQUIRED["highspy"].marker is None
-    assert {"plan", "sweep", "dask", "ray", "dev"} <= set(PROJECT["optional-dependencies"])
+    assert {"sweep", "dask", "ray", "dev"} <= set(PROJECT["optional-dependencies"])
 
 
 @pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="the lowest releases go with the lowest Python")
