@@ -43,7 +43,7 @@ inputs:
     default: ${{ github.token }}
 outputs:
   exit-code:
-    description: 0 if the gate passes, 1 if it fails, and 2 after an error or an uncertain result in strict mode.
+    description: 0 if the gate passes, 1 if it fails, and 2 after an error or an uncertain result.
     value: ${{ steps.gate.outputs.exit-code }}
 runs:
   using: composite

@@ -126,8 +126,7 @@ def capacity(
     With one, replicas are scheduled one by one, without preemption, until one is unschedulable. Several pods or
     workloads are counted as complete sets.
 
-    Exit codes: 0 some growth, one replica or --target fits, 1 too few fit, 2 error. With --strict-caveats, an
-    uncertain result also gives 2.
+    Exit codes: 0 some growth, one replica or --target fits, 1 too few fit, 2 uncertain or error.
     """
     from kschedctl.operations.capacity.api import CapacityQuestion
     from kschedctl.operations.capacity.api import capacity as run_request

@@ -102,8 +102,7 @@ def check(
     each node, and the loss of each zone. Node autoscalers count if the cluster has them. To accept a risk, annotate
     the workload with kschedctl.dev/accept-risks, and list the events or all.
 
-    Exit codes: 0 no risk reaches --fail-on, 1 a workload is stuck or would stay down, 2 error. With --strict-caveats,
-    an uncertain result also gives 2.
+    Exit codes: 0 no risk reaches --fail-on, 1 a workload is stuck or would stay down, 2 uncertain or error.
     """
     from kschedctl.operations.check.api import CheckQuestion
     from kschedctl.operations.check.api import check as run_request
@@ -123,8 +122,7 @@ def check(
         fail_mode=changes.fail_mode or FailMode.GONE,
         is_fail_mode_assumed=changes.fail_mode is None,
         only_first_step=report.output is Format.TABLE and not save_fix,
-        # In strict mode, a doubt from any trial can turn exit code 1 into 2.
-        is_summary=report.output is Format.TABLE and not (save_fix or listen or report.strict_caveats),
+        is_summary=report.output is Format.TABLE and not (save_fix or listen),
     )
 
     def run(options: SchedulerOptions, observer: Observer) -> Check:

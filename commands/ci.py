@@ -1,4 +1,4 @@
-"""Run a strict gate in GitHub Actions or GitLab CI, write the job summary, and keep one comment up to date.
+"""Run a gate in GitHub Actions or GitLab CI, write the job summary, and keep one comment up to date.
 
 `action.yml` and the GitLab template start this module. Their inputs arrive in `GATE_*` variables, so no shell reads
 them. Further arguments go to `kschedctl gate`.
@@ -171,7 +171,6 @@ def gate_arguments(environment: Mapping[str, str], extra_arguments: Sequence[str
     if values("GATE_RENDER") and not any(map(os.path.exists, values("GATE_BASE"))):
         del options["GATE_BASE"]  # `render` writes that directory only with --base
     return [
-        "--strict-caveats",
         *(["--recursive"] if values("GATE_MANIFESTS") else []),
         *(["--only-new"] if only_new == "true" else []),
         *(f"{option}={value}" for name, option in options.items() for value in values(name)),

@@ -108,9 +108,8 @@ def compare(
 
     Runs the simulation twice. The --to-* options and cluster changes apply only to the second run.
 
-    Exit codes: 0 the runs were compared, 1 a check blocks one, or they differ and --fail-on-change is set, 2 error
-    or a pod is invalid in both.
-    With --strict-caveats, an uncertain result also gives 2.
+    Exit codes: 0 the runs were compared, 1 a check blocks one, or they differ and --fail-on-change is set, 2
+    uncertain, error, or a pod is invalid in both.
     """
     from kschedctl.operations.compare.api import ComparisonQuestion
     from kschedctl.operations.compare.api import compare as run_request

@@ -120,7 +120,7 @@ def drain(
     default. The real cluster is never modified. With --timeout, a drain that may take longer gets a caveat.
 
     Exit codes: 0 the nodes drain and all replacement pods are scheduled, 1 the drain is blocked or leaves pods
-    pending, 2 error. With --strict-caveats, an uncertain result also gives 2.
+    pending, 2 uncertain or error.
     """
     from kschedctl.objects.nodes.node_selection import selector_target
     from kschedctl.operations.drain.api import DrainQuestion

@@ -137,9 +137,9 @@ def explain(
     removing it. A node fails if it is unhealthy, or cordoned with pods that cannot be evicted. "nodes" lists all
     nodes and what they have free.
 
-    Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error. With --strict-caveats, an
-    uncertain result also gives 2. For a workload, the code includes one more replica. For a manifest, it is about the
-    first replica, and others that do not fit make the result uncertain.
+    Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 uncertain or error. For a workload,
+    the code includes one more replica. For a manifest, it is about the first replica, and others that do not fit make
+    the result uncertain.
     """
     from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS, default_limits_for
     from kschedctl.operations.explain.api import explain_request

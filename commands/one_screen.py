@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 def document_context(display: DisplayOptions) -> DocumentContext:
     """Return the settings for a document that the command builds itself."""
-    return DocumentContext(display.now, display.registry, display.allowed_caveats)
+    return DocumentContext(display.now, display.registry)
 
 
 def one_screen(

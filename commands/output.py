@@ -11,7 +11,7 @@ from typing import Final, TypeVar
 
 from kschedctl.errors import UsageError
 from kschedctl.observer import Observer
-from kschedctl.reports.model import Caveat, Report, SimulatedAnswer, worst_answer
+from kschedctl.reports.model import Caveat, Report, SimulatedAnswer, VerdictName, worst_answer, worst_verdict
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.writer_loading import WriterLoaders
 
@@ -25,7 +25,7 @@ R = TypeVar("R")
 W = TypeVar("W")
 _TERMINAL_FORMATS: Final = (Format.TABLE, Format.WIDE)
 """Formats that follow the encoding of the terminal. All others are UTF-8."""
-_EXIT_CODES: Final = {"yes": ExitCode.YES, "no": ExitCode.NO, "undecided": ExitCode.FAILED, "error": ExitCode.FAILED}
+_EXIT_CODES: Final = {"yes": ExitCode.YES, "no": ExitCode.NO, "unknown": ExitCode.FAILED}
 _MAX_WIDTH: Final = 1_000
 """Maximum table width. A larger COLUMNS would only add padding."""
 _QUIET_WIDTH: Final = 100_000
@@ -64,16 +64,12 @@ def display_options(options: OutputOptions) -> DisplayOptions:
     is_terminal = sys.stdout.isatty()
     use_color = is_terminal and not options.no_color and not os.environ.get("NO_COLOR")
     width = min(max(60, shutil.get_terminal_size((80, 24)).columns), _MAX_WIDTH)
-    allowed_caveats = None
-    if isinstance(options, ReportOptions) and options.strict_caveats:
-        allowed_caveats = tuple(options.allow_caveat or ())
     return DisplayOptions(
         width=_QUIET_WIDTH if options.quiet else width,
         color=use_color and os.environ.get("TERM") != "dumb",
         unicode=options.output not in _TERMINAL_FORMATS or (sys.stdout.encoding or "").lower().startswith("utf"),
         quiet=options.quiet,
         now=reading_time(options.output),
-        allowed_caveats=allowed_caveats,
         wide_command=wide_command(),
     )
 
@@ -102,51 +98,49 @@ class ReportedAnswers:
     def __init__(self, reports: Iterable[Report] = (), caveats: Iterable[Caveat] = ()) -> None:
         self._answers: set[SimulatedAnswer] = set()
         self._caveats = dict.fromkeys(caveats)
-        self._lacks_resources = False
+        self._verdicts: set[VerdictName] = {"unknown" for caveat in self._caveats if caveat.is_open}
         for report in reports:
             self.add(report)
 
     def add(self, report: Report) -> None:
         """Count a report."""
         self._answers.add(report.simulated_answer())
+        self._verdicts.add(getattr(report, "verdict"))  # noqa: B009
         self._caveats.update(dict.fromkeys(report.all_caveats()))
-        self._lacks_resources |= any(entry.lacks_resources for entry in getattr(report, "blocked_workloads", ()))
+
+    @property
+    def verdict(self) -> VerdictName:
+        """The verdict of all reports together."""
+        return worst_verdict(self._verdicts)
+
+    @property
+    def is_uncertain_pass(self) -> bool:
+        """Whether nothing fails, and only caveats keep the verdict from being yes."""
+        return self.verdict == "unknown" and worst_answer(self._answers) == "yes"
 
     def exit_code(self, options: ReportOptions) -> ExitCode:
-        """Return the exit code of the worst report. In strict mode, an unknown that could reverse it gives 2.
+        """Return the exit code of the verdict. Unless a screen shows the doubts, print them to stderr."""
+        if options.quiet or options.output not in _TERMINAL_FORMATS:
+            self._print_unevaluated()
+            self._print_doubts(is_quiet=options.quiet)
+        return _EXIT_CODES[self.verdict]
 
-        Pods that could not be evaluated and version mismatches go to stderr, so that `-q` cannot hide them.
-        """
-        result = worst_answer(self._answers)
-        is_blocked = any(caveat.blocks for caveat in self._caveats)
-        verdict_exit_code = ExitCode.NO if is_blocked and result != "error" else _EXIT_CODES[result]
-        is_on_screen = options.output in _TERMINAL_FORMATS and not options.quiet
-        self._print_unevaluated(verdict_exit_code, is_on_screen=is_on_screen)
-        if options.quiet:
-            for text in self._messages("other-version"):
-                print_stderr(text, "warning")
-        open_caveats = [
-            caveat for caveat in self._caveats if caveat.could_reverse(result, lacks_resources=self._lacks_resources)
-        ]
-        if not options.strict_caveats or not open_caveats or is_blocked:
-            return verdict_exit_code
-        for text in dict.fromkeys(_strict_error(caveat, is_on_screen=is_on_screen) for caveat in open_caveats):
-            print_stderr(text, "error")
-        return ExitCode.FAILED
-
-    def _print_unevaluated(self, verdict_exit_code: ExitCode, *, is_on_screen: bool) -> None:
-        unevaluated_messages = self._messages("not-judged")
-        if is_on_screen and unevaluated_messages and verdict_exit_code is ExitCode.FAILED:
-            first = next(caveat for caveat in self._caveats if caveat.code == "not-judged")
-            print_stderr(first.reason or first.message, "error")  # the screen has the evidence and the step
-            return
-        for text in unevaluated_messages:
-            print_stderr(text, "error" if verdict_exit_code is ExitCode.FAILED else "warning")
-        if any(caveat.code == "kind-missing" for caveat in self._caveats) and unevaluated_messages:
+    def _print_unevaluated(self) -> None:
+        messages = dict.fromkeys(caveat.message for caveat in self._caveats if caveat.is_unevaluated)
+        for text in messages:
+            print_stderr(text, "error" if self.verdict == "unknown" else "warning")
+        if messages and any(caveat.code == "kind-missing" for caveat in self._caveats):
             print_stderr("for a snapshot, `kschedctl snapshot rbac` prints the required permissions", "hint")
 
-    def _messages(self, code: str) -> list[str]:
-        return list(dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == code))
+    def _print_doubts(self, *, is_quiet: bool) -> None:
+        texts = []
+        for caveat in self._caveats:
+            if self.is_uncertain_pass and caveat.is_open and not caveat.is_unevaluated:
+                texts.append(_doubt_text(caveat))
+            elif is_quiet and caveat.code == "other-version":
+                texts.append(caveat.message)
+        for text in dict.fromkeys(texts):
+            print_stderr(text, "warning")
 
 
 def exit_code(report: Report, options: ReportOptions) -> ExitCode:
@@ -154,14 +148,10 @@ def exit_code(report: Report, options: ReportOptions) -> ExitCode:
     return ReportedAnswers([report]).exit_code(options)
 
 
-def _strict_error(caveat: Caveat, *, is_on_screen: bool) -> str:
+def _doubt_text(caveat: Caveat) -> str:
     if caveat.code == "unknown-fields":  # a warning has already named each field
-        return f"the answer may be wrong (caveat {caveat.code}). {caveat.next_step}"
-    if caveat.code == "replicas-do-not-fit":  # nothing is in doubt, but exit code 0 would mislead
-        scope = f"the verdict is for the first replica; use gate for all (to accept: --allow-caveat {caveat.code})"
-        return scope if is_on_screen else f"{caveat.reason or caveat.message}, and {scope}"
-    finding = "" if is_on_screen else f": {caveat.message}"
-    return f"the answer may be wrong{finding} (to accept: --allow-caveat {caveat.narrower_id or caveat.code})"
+        return f"the answer is uncertain (caveat {caveat.code}). {caveat.next_step}"
+    return f"the answer is uncertain: {caveat.message} (to accept: --allow-caveat {caveat.narrower_id or caveat.code})"
 
 
 def observer_for(options: ReportOptions) -> Observer:

@@ -152,8 +152,7 @@ def plan(
     finds the number of nodes. Both recommend a plan that survives a node loss as well as today; to get that plan
     from -o name, -o json or --save-fix, add --survive today.
 
-    Exit codes: 0 a plan was found, 1 none was found (within --max-cost, if set), 2 error. With --strict-caveats, an
-    uncertain result also gives 2.
+    Exit codes: 0 a plan was found, 1 none was found (within --max-cost, if set), 2 uncertain or error.
     """
     from kschedctl.operations.plan.api import PlanQuestion
     from kschedctl.operations.plan.api import plan as plan_nodes

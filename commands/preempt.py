@@ -72,8 +72,7 @@ def preempt(
     Select pods as for explain. A workload is evaluated with all its replicas, and the result is uncertain if only
     some of them fit. The real cluster is never modified.
 
-    Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending or is blocked, 2 error. With
-    --strict-caveats, an uncertain result also gives 2.
+    Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending or is blocked, 2 uncertain or error.
     """
     from msgspec.structs import replace
 

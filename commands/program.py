@@ -74,7 +74,7 @@ def _main(
     Commands read the current kubeconfig context, or files with -c. As in kubectl, -n, --context and the other
     connection options may precede the command.
 
-    Exit codes: 0 yes, 1 no, 2 error, 130 interrupted. With --strict-caveats, an uncertain result also gives 2.
+    Exit codes: 0 yes, 1 no, 2 uncertain or error, 130 interrupted.
     """
 
 

@@ -187,8 +187,14 @@ def in_tmp_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
+def certain_answers(monkeypatch):
+    """Make `cli.run`, and the helpers that call it, raise an error for an uncertain pass."""
+    monkeypatch.setattr(cli, "ACCEPTS_DOUBTS", False)
+
+
+@pytest.fixture
 def ask(in_tmp_path):
-    """Write each keyword as `NAME.json`, run a command line, and return its exit code and JSON report."""
+    """Write each keyword as `NAME.json`, and run a command line. Return 0 if it passes or else 1, and its report."""
 
     def run(command, **files):
         write_files(**files)

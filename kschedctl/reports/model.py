@@ -326,6 +326,11 @@ def worst_answer(answers: Iterable[SimulatedAnswer]) -> SimulatedAnswer:
     return max(answers, key=("yes", "undecided", "no", "error").index, default="yes")
 
 
+def worst_verdict(verdicts: Iterable[VerdictName]) -> VerdictName:
+    """Combine the verdicts of several reports. A no stands, whatever the others are."""
+    return max(verdicts, key=("yes", "unknown", "no").index, default="yes")
+
+
 AutoscalerTitle = Literal["Karpenter", "Cluster Autoscaler"]
 ScaleUpVerdict = Literal["fits-now", "fits-with-new-nodes", "does-not-fit", "unknown"]
 

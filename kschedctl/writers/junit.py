@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from xml.etree import ElementTree as Xml
 
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.gate.sentences import place_text
 from kschedctl.reports.layout.document import CAVEAT_LABEL
-from kschedctl.reports.model import Caveat, SourcePlace
+from kschedctl.reports.model import Caveat, SourcePlace, VerdictName
 from kschedctl.safe_text import with_safe_text
 from kschedctl.writers.ci_annotations import advice_text, finding_text
 from kschedctl.writers.formats import DisplayOptions
@@ -22,20 +22,20 @@ def junit_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[s
     """Render the reports as one document.
 
     A failed expectation or a blocker is a failure, and a scenario that could not run is an error. Caveats are the
-    output of the suite. GitLab does not show that, so each unknown is also a skipped case, or an error if strict mode
-    does not accept it.
+    output of the suite. GitLab does not show that, so each unknown is also a case: an error if it makes the verdict
+    unknown, and otherwise a skipped one.
     """
     root = Xml.Element("testsuites", name="kschedctl gate")
     for report in map(with_safe_text, reports):
         for scenario in report.scenarios:
-            root.append(_build_test_suite(scenario, advice_text(scenario, report), display.allowed_caveats))
+            root.append(_build_test_suite(scenario, advice_text(scenario, report), report.verdict))
     for counter in ("tests", "failures", "errors"):
         root.set(counter, str(sum(int(suite.get(counter, "0")) for suite in root)))
     Xml.indent(root)
     yield ('<?xml version="1.0" encoding="UTF-8"?>\n' + Xml.tostring(root, encoding="unicode") + "\n")
 
 
-def _build_test_suite(scenario: ScenarioResult, advice: str, allowed_caveats: Collection[str] | None) -> Xml.Element:
+def _build_test_suite(scenario: ScenarioResult, advice: str, verdict: VerdictName) -> Xml.Element:
     suite = Xml.Element("testsuite", name=_xml_safe(scenario.name))
     if scenario.source.file:
         suite.set("file", scenario.source.file)
@@ -46,7 +46,6 @@ def _build_test_suite(scenario: ScenarioResult, advice: str, allowed_caveats: Co
     if scenario.error is not None:
         text = _xml_safe(scenario.error)
         Xml.SubElement(add_case(name="runs", classname=class_name), "error", message=text, type="error").text = text
-    lacks_resources = any(entry.lacks_resources for entry in scenario.causes)
     for caveat in scenario.caveats:
         if caveat.blocks:
             test_case = add_case(name=_xml_safe(caveat.summary), classname=class_name)
@@ -55,9 +54,7 @@ def _build_test_suite(scenario: ScenarioResult, advice: str, allowed_caveats: Co
         elif caveat.may_change_answer:
             text = _xml_safe(f"{CAVEAT_LABEL}: {caveat.message}")
             test_case = add_case(name=text, classname=class_name)
-            is_allowed = allowed_caveats is None or caveat.code in (*allowed_caveats, *scenario.allowed_caveats)
-            is_doubt = caveat.could_reverse(scenario.simulated_answer(), lacks_resources=lacks_resources)
-            tag = "error" if is_doubt and not is_allowed else "skipped"
+            tag = "error" if caveat.is_open and verdict == "unknown" else "skipped"
             Xml.SubElement(test_case, tag, message=text).text = text
     suite.set("tests", str(len(suite)))
     output = [advice, *(_caveat_line(caveat) for caveat in scenario.caveats if not caveat.blocks)]

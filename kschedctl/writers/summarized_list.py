@@ -23,7 +23,7 @@ class SummarizedList:
         self, reports: Iterable[Any], display: DisplayOptions, publish: Callable[[Any], Any] | None = None
     ) -> None:
         self._reports = reports if isinstance(reports, ReportList) else ReportList(reports)
-        self._context = DocumentContext(display.now, display.registry, display.allowed_caveats)
+        self._context = DocumentContext(display.now, display.registry)
         self._publish = publish
         self._outlines = list[Any]()
 

@@ -156,7 +156,7 @@ def _all_documents(
     above: Iterable[ReportDocument],
 ) -> Iterator[ReportDocument]:
     yield from above
-    yield from documents(reports, DocumentContext(display.now, display.registry, display.allowed_caveats))
+    yield from documents(reports, DocumentContext(display.now, display.registry))
 
 
 def _data_writer(function_path: str) -> Writer[Any]:

@@ -17,6 +17,7 @@ class Answer:
     exit_code: int
     stdout: str
     stderr: str = ""
+    is_uncertain_pass: bool = False
 
     @cached_property
     def report(self) -> dict:
@@ -24,8 +25,12 @@ class Answer:
         return json.loads(self.stdout)
 
     @property
+    def is_error(self) -> bool:
+        return self.exit_code == 2 and not self.is_uncertain_pass
+
+    @property
     def verdict(self) -> str:
-        return "error" if self.exit_code == 2 else self.report["verdict"]
+        return "error" if self.is_error else self.report["verdict"]
 
     @property
     def open_findings(self) -> set[str]:
@@ -63,7 +68,7 @@ class Answer:
         return "order-dependent" in run(self.command.replace(ONE_ORDER, "--orders 20")).open_findings
 
     def summary(self) -> str:
-        if self.exit_code == 2 or not self.stdout.startswith("{"):
+        if self.is_error or not self.stdout.startswith("{"):
             return " ".join(f"exit code {self.exit_code} {self.stderr}".split())
         return f"{self.verdict} {self.figures} {sorted(self.open_findings)} {sorted(self.causes)}"
 
@@ -80,7 +85,7 @@ def run(command: str) -> Answer:
     """Run a command, which must not crash. If the law fails, pytest shows the line that this prints."""
     arguments = shlex.split(command)
     result = cli.run(*arguments, exit_codes=(0, 1, 2))
-    answer = Answer(shlex.join(arguments), result.exit_code, result.stdout, result.stderr)
+    answer = Answer(shlex.join(arguments), result.exit_code, result.stdout, result.stderr, result.is_uncertain_pass)
     print(answer)
     assert "internal error" not in answer.stderr
     return answer

@@ -6,29 +6,36 @@ import io
 import json
 import shlex
 from dataclasses import dataclass
+from unittest.mock import patch
 
 import pytest
 
 from commands import main
 from commands.errors import run_guarded
+from commands.output import ReportedAnswers
 from commands.program import root_command
 from tests.support.input_files import input_options
 
 ANY_VERDICT = (0, 1, 2)
-"""The exit codes for yes, no and no answer."""
+"""The exit codes for yes, no and unknown. An error also exits with 2."""
+ACCEPTS_DOUBTS = True
+"""Whether an uncertain pass counts as a pass. The fixture `certain_answers` turns this off."""
 
 
 class NoAnswerError(Exception):
-    """A command exited with a code other than 0 or 1."""
+    """A command exited with a code that the test does not expect."""
 
 
 @dataclass(frozen=True)
 class Result:
+    """A finished command. `passed` also holds for an uncertain pass that `run` has accepted, with exit code 2."""
+
     command: str
     passed: bool
     stdout: str
     exit_code: int
     stderr: str = ""
+    is_uncertain_pass: bool = False
 
     @functools.cached_property
     def report(self) -> dict:
@@ -40,10 +47,26 @@ class Result:
         return " ".join(self.stdout.split())
 
 
-def run(*arguments: str, exit_codes=(0, 1)) -> Result:
+def run(*arguments: str, exit_codes=None) -> Result:
+    """Run a command, and raise an error unless it exits with one of `exit_codes`.
+
+    Without them, it must pass or fail. A pass may be uncertain, as it is on many small clusters. An error, an invalid
+    pod and a pod that could not be evaluated are neither.
+    """
     command = shlex.join(["kschedctl", *arguments])
     out, err = (io.TextIOWrapper(io.BytesIO(), encoding="utf-8", write_through=True) for _ in range(2))
-    with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
+    uncertain_passes = []
+    exit_code_of = ReportedAnswers.exit_code
+
+    def record(answers, options):
+        uncertain_passes.append(answers.is_uncertain_pass)
+        return exit_code_of(answers, options)
+
+    with (
+        contextlib.redirect_stdout(out),
+        contextlib.redirect_stderr(err),
+        patch.object(ReportedAnswers, "exit_code", record),
+    ):
         code = run_guarded(
             lambda: root_command().main(list(arguments), prog_name="kschedctl", standalone_mode=False),
             arguments,
@@ -51,17 +74,20 @@ def run(*arguments: str, exit_codes=(0, 1)) -> Result:
     stdout, stderr = (stream.buffer.getvalue().decode() for stream in (out, err))
     if code == 130:
         raise KeyboardInterrupt
-    if code not in exit_codes:
+    has_error = any(line.startswith("error: ") for line in stderr.splitlines())
+    is_uncertain_pass = code == 2 and any(uncertain_passes) and not has_error
+    is_accepted = is_uncertain_pass and exit_codes is None and ACCEPTS_DOUBTS
+    if not is_accepted and code not in (exit_codes or (0, 1)):
         raise NoAnswerError(f"{command}\nexit code {code}: {stderr.strip() or stdout[:20_000]}")
-    return Result(command, code == 0, stdout, code, stderr)
+    return Result(command, code == 0 or is_accepted, stdout, code, stderr, is_uncertain_pass)
 
 
-def ask(command: str, cluster, release=(), *flags: str, exit_codes=(0, 1), **files) -> Result:
+def ask(command: str, cluster, release=(), *flags: str, exit_codes=None, **files) -> Result:
     """Run a command line on a cluster and a release, which `input_options` writes to the current directory."""
     return run(*command.split(), *input_options(cluster, release, **files), *flags, exit_codes=exit_codes)
 
 
-def ask_json(command: str, cluster, release=(), *flags: str, exit_codes=(0, 1), **files) -> Result:
+def ask_json(command: str, cluster, release=(), *flags: str, exit_codes=None, **files) -> Result:
     """Run `ask` with `-o json`, so that the result has a `report`."""
     return ask(command, cluster, release, *flags, "-o", "json", exit_codes=exit_codes, **files)
 

@@ -98,7 +98,7 @@ class CheckDefinition(Struct, frozen=True):
         description: Its row in the manual.
         summary: A clause for the headline, in which `{}` stands for the objects. Notes usually have none.
         next_step: What to do about a finding that is not a note.
-        is_mistake: Whether it is a mistake in the manifests, which strict mode should not offer to accept.
+        is_mistake: Whether it is a mistake in the manifests, which a screen should not offer to accept.
         alternative: What to do if the change is meant to stay. It replaces `next_step` beside a fix that undoes it.
         asks_for_edit: Whether the next step is to edit a manifest, so that its commands only show the rule.
         prominence: Where a screen shows its notes and unknowns.

@@ -11,7 +11,7 @@ from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.cause.build import cause_of_reasons
-from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
 from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
@@ -77,7 +77,6 @@ def capacity_subject(report: Capacity, answer: Answer) -> ScreenSubject:
         state=state,
         evidence=[] if report.verdict == "no" else list(_success_evidence(report)),
         warnings=warnings,
-        minor_doubts=VERSION_DOUBTS,
         steps=steps,
     )
     # The count always ends at a pod that gets no new node. That is a shortfall only if too few fit.

@@ -152,10 +152,8 @@ def _overview(
     first = rows[0].first
     form = OverviewForm(table=overview.risk_table(report, rows), closer_look=overview.closer_look(report, rows))
     subject = replace(subject, evidence=list(overview.explanations(report, rows)), overview=form)
-    if doubt := timing_doubt(report, first):  # the total says "may" already
-        subject = replace(subject, minor_doubts=[doubt.code])
-        if has_only_timing_advice(report, first):
-            return replace(subject, steps=[NextStep.untested(doubt.next_step)]), answer
+    if (doubt := timing_doubt(report, first)) and has_only_timing_advice(report, first):
+        return replace(subject, steps=[NextStep.untested(doubt.next_step)]), answer
     # A workload that waits for another is helped by the step for that one.
     roots = [risk for risk in report.risks if first.root and risk.workload == first.root.workload and risk.is_open]
     risks = [risk for risk in (*roots, *rows[0].risks) if risk.group == first.group]

@@ -133,7 +133,6 @@ def _without_safe_removals(subject: ScreenSubject, report: Consolidation, minimu
         steps=steps,
         is_qualified=True,
         # More replicas would free no node either, and keeping all nodes takes no new one and no drain.
-        minor_doubts=["hpa-load-unknown", "autoscaler-not-modeled", "not-fully-checked"],
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -22,27 +23,26 @@ from kschedctl.reports.layout.document import DocumentContext, Headline, ReportD
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Caveat
 
+_MAX_RESULT_SENTENCES: Final = 3
+
 
 def with_diagnostic(
     document: ReportDocument, subject: ScreenSubject, answer: Answer, context: DocumentContext
 ) -> ReportDocument:
     """Return a command's document with its headline, evidence, next steps and doubts."""
-    allowed = context.allowed_caveats or ()
-    doubts = ranked_doubts(answer.caveats, answer.simulated)
-    unaccepted = [doubt for doubt in doubts if doubt.code not in allowed]
+    lacks_resources = any(entry.lacks_resources for entry in answer.blocked)
+    doubts = ranked_doubts(answer.caveats, answer.simulated, lacks_resources=lacks_resources)
     notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat in doubts)]
     losses = [note for note in notes if note.is_loss]
     notes = [note for note in notes if note not in losses]
-    is_void = any(doubt.voids_pass for doubt in doubts) and not subject.allows_for_missing_pods
-    is_withheld = context.allowed_caveats is not None and bool(unaccepted)
     if answer.simulated in ("no", "error") or any(caveat.blocks for caveat in answer.caveats):
         headline, diagnostic = _no(subject, answer, doubts, notes)
-    elif answer.simulated == "undecided" or (is_void and not (is_withheld and doubts[0].nothing_evaluated)):
+    elif answer.simulated == "undecided":
         headline, diagnostic = _unknown(subject, answer, doubts, notes)
-    elif is_withheld:
-        headline, diagnostic = _withheld(subject, answer, unaccepted, notes)
+    elif doubts:
+        headline, diagnostic = _uncertain(subject, answer, doubts, notes)
     else:
-        headline, diagnostic = _yes(subject, answer, doubts, notes)
+        headline, diagnostic = _yes(subject, answer, notes)
     if answer.lists_all_fixes:
         diagnostic = diagnostic.with_all_commands()
     # A loss is never left to a count, or to the list of notes, which a no hides.
@@ -120,54 +120,59 @@ def _unknown(
     return Headline(Tone.MIXED, f"Cannot tell {subject.question}: {first.text}"), diagnostic
 
 
-def _withheld(
+def _uncertain(
     subject: ScreenSubject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
 ) -> tuple[Headline, Diagnostic]:
-    """Withhold a yes that strict mode does not accept."""
+    """Withhold a yes. Say what would settle the first doubt, and how to accept them all."""
     headline, diagnostic = _unknown(subject, answer, doubts, notes)
-    flags = allow_flags(doubt for doubt in doubts if not is_mistake(doubt))
+    if flags := allow_flags(doubt for doubt in doubts if not is_mistake(doubt)):
+        diagnostic = replace(diagnostic, acceptance=f"To accept the risk, add {flags}")
+    if doubts[0].nothing_evaluated or (doubts[0].voids_pass and not subject.allows_for_missing_pods):
+        return headline, diagnostic
     result = f"{subject.result}." if subject.is_observed else f'Apart from that, the answer is "{subject.result}".'
+    shown_notes, details = _sorted_notes(notes)
     return headline, replace(
         diagnostic,
-        warnings=[] if doubts[0].nothing_evaluated else [result],
-        acceptance=flags and f"To accept the risk, add {flags}",
+        warnings=[result, *subject.evidence[:_MAX_RESULT_SENTENCES]],
+        other_causes=subject.failures,
+        notes=shown_notes,
+        details=details,
     )
 
 
-def _yes(
-    subject: ScreenSubject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
-) -> tuple[Headline, Diagnostic]:
-    """Give the result, with the first doubt, or else with a note that it would mislead without."""
-    minor_doubts = [doubt for doubt in doubts if subject.is_observed or doubt.code in subject.minor_doubts]
-    doubts = [doubt for doubt in doubts if doubt not in minor_doubts]
-    is_qualified = subject.is_qualified or bool(minor_doubts)
-    minor_doubts = [doubt for doubt in minor_doubts if doubt.message not in subject.stated_doubts]
+def _yes(subject: ScreenSubject, answer: Answer, notes: Sequence[Caveat]) -> tuple[Headline, Diagnostic]:
+    """Give the result, with the first note that it would mislead without."""
     # An unknown that could only have reversed a no needs neither the headline nor a step.
     notes = [replace(note, summary="", next_step="") if note.can_change == "no" else note for note in notes]
-    main_caveat = next(iter(doubts or [note for note in notes if note.summary and not note.accepted]), None)
-    shown_notes = [note for note in notes if note is not main_caveat and not is_background(note)]
-    headline = Headline(Tone.YES, subject.result, subject.short_result, is_qualified=is_qualified)
+    main_note = next((note for note in notes if note.summary and not note.accepted), None)
+    shown_notes, details = _sorted_notes([note for note in notes if note is not main_note or is_background(note)])
+    headline = Headline(Tone.YES, subject.result, subject.short_result, is_qualified=subject.is_qualified)
     diagnostic = Diagnostic(
         evidence=subject.evidence,
         steps=_steps_of_yes(subject, answer),
         other_causes=subject.failures,
-        doubts=[*_statements(doubts)[1:], *_statements(minor_doubts)],
-        notes=_statements(sorted(shown_notes, key=lambda note: note.accepted or not note.next_step)),
-        details=_note_rows(list(filter(is_background, notes))),
+        notes=shown_notes,
+        details=details,
     )
-    if main_caveat is None:
+    if main_note is None:
         return headline, diagnostic
-    statement = _statements(doubts or [main_caveat])[0]
-    if subject.overview:  # the evidence for a doubt must not displace the figures
+    (statement,) = _statements([main_note])
+    if subject.overview:  # the evidence for a note must not displace the figures
         diagnostic = replace(diagnostic, warnings=statement.evidence)
     else:
         diagnostic = replace(diagnostic, evidence=[*statement.evidence, *subject.evidence])
     conjunction = "and" if ", but " in subject.result else "but"
-    link = f", {conjunction} {'the real outcome is uncertain: ' if main_caveat.is_open else ''}"
-    return replace(headline, text=f"{subject.result}{link}{statement.text}", is_qualified=True), replace(
+    return replace(headline, text=f"{subject.result}, {conjunction} {statement.text}", is_qualified=True), replace(
         diagnostic,
-        steps=[*diagnostic.steps, *_untested_steps(main_caveat, statement, answer)],
+        steps=[*diagnostic.steps, *_untested_steps(main_note, statement, answer)],
     )
+
+
+def _sorted_notes(notes: Sequence[Caveat]) -> tuple[list[Statement], list[tuple[str, str]]]:
+    """Return the notes for the default view, those with advice first, and the rows of the others."""
+    shown = [note for note in notes if not is_background(note)]
+    shown.sort(key=lambda note: note.accepted or not note.next_step)
+    return _statements(shown), _note_rows(list(filter(is_background, notes)))
 
 
 def _steps_of_yes(subject: ScreenSubject, answer: Answer) -> Sequence[NextStep]:

@@ -43,9 +43,13 @@ def untested_step(instruction: str, commands: Sequence[str]) -> NextStep | None:
     return NextStep.untested(instruction.removesuffix("."), *commands)
 
 
-def ranked_doubts(caveats: Iterable[Caveat], answer: SimulatedAnswer = "yes") -> list[Caveat]:
+def ranked_doubts(
+    caveats: Iterable[Caveat], answer: SimulatedAnswer = "yes", *, lacks_resources: bool = False
+) -> list[Caveat]:
     """Return the unknowns. Those that leave no answer come first, and then those about particular objects."""
-    unknowns = dict.fromkeys(caveat for caveat in caveats if caveat.could_reverse(answer))
+    unknowns = dict.fromkeys(
+        caveat for caveat in caveats if caveat.could_reverse(answer, lacks_resources=lacks_resources)
+    )
     doubts = taking_turns(unknowns, lambda caveat: caveat.code)
     return sorted(doubts, key=_rank)
 

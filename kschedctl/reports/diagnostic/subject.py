@@ -15,8 +15,6 @@ from kschedctl.reports.layout.table import Table
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SimulatedAnswer
 from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
 
-VERSION_DOUBTS: Final = ("unknown-version", "version-assumed")
-"""Minor doubts for a result that is mostly a sum of requests."""
 _PREDICATES: Final = {
     "evict": "cannot be evicted",
     "apply": "cannot be applied",
@@ -103,9 +101,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
             verdict does not count them.
         autoscale_hint: The sentence that points to --autoscale, unless the next step does.
         is_qualified: Whether a yes gets `!` in place of a check mark.
-        is_observed: Whether `result` only states what the input has, so that all doubts are listed below it.
-        minor_doubts: The ids of the doubts that hardly bear on a yes, and are listed below its headline.
-        stated_doubts: The messages of those among them that the `warnings` cover, so that a yes need not list them.
+        is_observed: Whether `result` only states what the input has, so that no doubt applies to it.
         allows_for_missing_pods: Whether a yes still means something if the input lacks pods.
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
         failures: What fails without blocking a workload, such as an expectation about utilization.
@@ -126,8 +122,6 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     autoscale_hint: str = ""
     is_qualified: bool = False
     is_observed: bool = False
-    minor_doubts: Sequence[str] = ()
-    stated_doubts: Sequence[str] = ()
     allows_for_missing_pods: bool = False
     steps: Sequence[NextStep] = ()
     failures: Sequence[Statement] = ()

@@ -47,7 +47,7 @@ def document(report: Gate, context: DocumentContext = _NO_CONTEXT) -> ReportDocu
         MediaSpecificBlock(summary_media, lambda: summary_table(report)),
         *(block for scenario in report.scenarios for block in _scenario_blocks(scenario)),
     ]
-    layout = replace(frame(report, context), blocks=blocks, screen_blocks=list(_screen_blocks(report, context)))
+    layout = replace(frame(report, context), blocks=blocks, screen_blocks=list(_screen_blocks(report)))
     return with_gate_diagnostic(layout, report, context)
 
 
@@ -76,34 +76,24 @@ def summary_table(report: Gate) -> Table:
     return Table(columns, rows, row_noun="scenario", limits=UNLIMITED)
 
 
-def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
+def _screen_blocks(report: Gate) -> Iterator[Block]:
     """Yield the results of several scenarios, or the expectations of one. A pass also shows what the change does."""
     scenarios = sorted(report.scenarios, key=lambda scenario: scenario.passed)
     if len(scenarios) > 1:
         yield _results_table(scenarios)
     elif report.verdict == "no" and scenarios[0].findings:  # below a blocker alone, check marks would read as a pass
         yield from () if _is_stated_by_headline(scenarios[0]) else [_marked_expectations(scenarios[0])]
-    allowed = context.allowed_caveats
-    is_withheld = allowed is not None and any(
-        caveat.is_open and caveat.code not in allowed for caveat in report.all_caveats()
-    )
-    if not report.passed or is_withheld or any(caveat.voids_pass for caveat in report.all_caveats()):
+    if report.verdict != "yes":
         return
-    is_certain = not any(caveat.is_open for caveat in report.all_caveats())
     if len(scenarios) <= 1:
         has_advice = any(caveat.summary and caveat.next_step for caveat in report.all_caveats())
-        yield _met_expectations(scenarios[0], lists_defaults=is_certain and not has_advice)
-    scope_rows = dict.fromkeys(row for scenario in scenarios for row in sentences.scope_rows(scenario))
-    if not is_certain and any(map(sentences.margin_rows, scenarios)):
-        # A doubt and a lost margin fill the screen, as the cause of a failure does.
-        yield FactList.from_pairs(row for row in scope_rows if row[0] == sentences.NOT_CHECKED)
-        return
-    yield FactList.from_pairs(scope_rows)
+        yield _met_expectations(scenarios[0], lists_defaults=not has_advice)
+    yield FactList.from_pairs(dict.fromkeys(row for scenario in scenarios for row in sentences.scope_rows(scenario)))
     yield from next(filter(None, map(_impact_tables, scenarios)), ())
 
 
 def _met_expectations(scenario: ScenarioResult, *, lists_defaults: bool) -> Checklist:
-    """List what was checked. The default expectations never change, so a doubt or a next step gets their rows."""
+    """List what was checked. The default expectations never change, so a next step gets their rows."""
     expectations = scenario.expectations
     if scenario.is_default and not lists_defaults:
         expectations = [item for item in expectations if item.rule in _RULES_OF_OPTIONS]
@@ -146,6 +136,8 @@ def _results_table(scenarios: Sequence[ScenarioResult]) -> Table:
     rows = []
     for scenario in scenarios:
         result = "error" if scenario.error else "passed" if scenario.passed else "failed"
+        if scenario.passed and any(caveat.is_open for caveat in scenario.caveats):
+            result = "uncertain"
         outcome = (
             ""
             if scenario.error

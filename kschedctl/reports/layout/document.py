@@ -48,12 +48,10 @@ class DocumentContext(Struct, frozen=True):
     Attributes:
         now: The current time, used to print ages. None prints timestamps.
         registry: Supplies plugin titles. None means the built-in plugins.
-        allowed_caveats: In strict mode, the ids of the accepted caveats. None turns strict mode off.
     """
 
     now: datetime | None = None
     registry: Registry | None = None
-    allowed_caveats: tuple[str, ...] | None = None
 
 
 class Headline(Struct, frozen=True):

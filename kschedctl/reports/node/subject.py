@@ -15,7 +15,6 @@ from kschedctl.objects.text.units import format_sum
 from kschedctl.reports.diagnostic.failure import failure_diagnostic
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.subject import (
-    VERSION_DOUBTS,
     Answer,
     ScreenSubject,
     blocked_drain_state,
@@ -28,7 +27,6 @@ from kschedctl.reports.drain.subject import drain_answer, drain_subject
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement
 from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.reports.node.model import NodeExplanation
-from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
 
 
 def node_answer(report: NodeExplanation) -> Answer:
@@ -184,7 +182,6 @@ def _with_blocked_drain(subject: ScreenSubject, report: NodeExplanation) -> Scre
         evidence=evidence,
         warnings=[*drained.warnings, *subject.warnings],
         steps=list(map(_sparing_node, diagnostic.steps)),
-        minor_doubts=[*VERSION_DOUBTS, *PARTIAL_INPUT],
         failures=[replace(cause, step=cause.step and _sparing_node(cause.step)) for cause in diagnostic.other_causes],
         is_qualified=True,
     )

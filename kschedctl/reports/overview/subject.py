@@ -9,13 +9,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
-from kschedctl.diagnosis.findings.checks.growth import GROWTH_COVERS_LITTLE
 from kschedctl.diagnosis.findings.checks.node_autoscalers import SCALE_UP_UNKNOWN
 from kschedctl.objects.text.phrases import as_sentence, format_names, lower_first, plural
 from kschedctl.reports.blocked import without_step
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.subject import (
-    VERSION_DOUBTS,
     Answer,
     OverviewForm,
     ScreenSubject,
@@ -88,7 +86,6 @@ def overview_subject(report: CapacityOverview, answer: Answer, table: Table) -> 
         failure="The changes do not fit",
         state=partial(_blocked_state, report),
         warnings=list(_warnings(report)),
-        minor_doubts=[*VERSION_DOUBTS, GROWTH_COVERS_LITTLE.id],
         steps=list(_steps(report)) if report.needs_node_plan or not report.fixes else [],
     )
     if not report.changes_fit:

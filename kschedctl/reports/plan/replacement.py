@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.diagnosis.causes.steps.kinds import step_label
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.text.phrases import as_sentence, format_names, plural
-from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, OverviewForm, ScreenSubject
+from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject
 from kschedctl.reports.layout.diagnostic import NextStep, Statement, StepAction
 from kschedctl.reports.layout.document import KeyFigure
 from kschedctl.reports.layout.table import Cell, CellKind, Column, Row, Table, TonedCell
@@ -68,7 +68,6 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         result=f"{failure}: {report.blocker}" if report.blocker else failure,
         question=f"whether pool {pool.pool} fits on {target}",
         failure=failure,
-        minor_doubts=VERSION_DOUBTS,
         is_qualified=bool(report.safety.failing_pools or report.set_aside.pinned),
         allows_for_missing_pods=pool.keeps_capacity,
         state=lambda entry: f"With {target} in pool {pool.pool}, {state_in_plan(report, entry)}",

@@ -12,7 +12,7 @@ from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.objects.text.units import format_resource_amount
 from kschedctl.reports.blocked import without_step
-from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.layout.diagnostic import NextStep, StepAction
 from kschedctl.reports.layout.node_names import failure_phrase
 from kschedctl.reports.model import Blocked
@@ -42,7 +42,6 @@ from kschedctl.reports.wording.next_steps import failure_step
 from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.reports.wording.set_aside import SetAside
-from kschedctl.whatif.changes.growth import NOTHING_GROWS
 
 _MAX_PURCHASES_IN_STEP: Final = 3
 
@@ -83,8 +82,6 @@ def plan_subject(report: NodePlan) -> ScreenSubject:
         or report.set_aside != SetAside()
         or any(pool_warnings(report))
         or estimated_growth(report) is not None,
-        minor_doubts=[*VERSION_DOUBTS, "replicas-not-applied"] if estimated_growth(report) else VERSION_DOUBTS,
-        stated_doubts=[NOTHING_GROWS],
         steps=list(_steps(report)),
     )
     return with_new_nodes_subject(subject, report.cluster)

@@ -12,7 +12,6 @@ from commands.kubectl_syntax import GLOBAL_OPTIONS
 from commands.program import root_command
 
 PAGE = Path(__file__).parents[3] / "docs/reference/cli.md"
-STRICT_EXIT_CODE = " With --strict-caveats, an uncertain result also gives 2."
 ANALYSES = ("explain", "check", "simulate", "drain", "capacity", "gate", "plan", "preempt", "compare")
 INTRODUCTION = f"""# Command reference
 
@@ -21,9 +20,7 @@ INTRODUCTION = f"""# Command reference
 `kschedctl COMMAND --help` prints the common options, and `--help-all` all options and more examples.
 Options that several commands accept are listed once, under
 [Shared options](#shared-options). These may also precede a command that accepts them:
-{", ".join(f"`{name}`" for name in GLOBAL_OPTIONS)}.
-
-Besides the exit codes below, an uncertain result gives 2 in [strict mode](caveats.md#strict-mode)."""
+{", ".join(f"`{name}`" for name in GLOBAL_OPTIONS)}."""
 
 
 def commands_of(group, prefix=""):
@@ -60,7 +57,7 @@ def option_table(rows):
 
 def paragraphs_of(command):
     paragraphs = inspect.cleandoc(command.help).split("\n\n")
-    return [escaped(paragraph).replace(STRICT_EXIT_CODE, "") for paragraph in paragraphs]
+    return [escaped(paragraph) for paragraph in paragraphs]
 
 
 def listed(names):

@@ -158,7 +158,7 @@ def test_next_step_is_the_same_from_the_former_keys(proof):
 
     report = CASES[proof][0].run().report
     Path("report.json").write_text(json.dumps(report))
-    expected = next_step(cli.run("view", "report.json", "-o", "wide", exit_codes=(0, 1)).stdout)
+    expected = next_step(cli.run("view", "report.json", "-o", "wide").stdout)
     Path("report.json").write_text(json.dumps(json.loads(json.dumps(report), object_hook=with_former_keys)))
 
     assert next_step(cli.run("view", "report.json", "-o", "wide", exit_codes=(0, 1)).stdout) == expected

@@ -17,7 +17,7 @@ DB = s.observed(DB_MANIFEST, replicas=1)
 
 def screen(case):
     case.report()
-    return " ".join(cli.run(*case.arguments, exit_codes=(0, 1)).stdout.split())
+    return " ".join(cli.run(*case.arguments).stdout.split())
 
 
 def strict_exit_code(case):
