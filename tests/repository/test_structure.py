@@ -33,7 +33,7 @@ def test_there_are_no_import_cycles():
 
 
 @pytest.mark.parametrize(
-    ("package", "lowest"), [("diagnosis.causes", {"steps"}), ("reports", {"layout"}), ("operations", set())]
+    ("package", "lowest"), [("diagnosis.causes", {"steps"}), ("reports", {"fixes", "layout"}), ("operations", set())]
 )
 def test_modules_beside_the_folders_lie_below_the_topics(package, lowest):
     root = ROOT.joinpath("kschedctl", *package.split("."))
