@@ -146,7 +146,7 @@ def _simulated(arguments: Sequence[str]) -> tuple[Any, float]:
     environment = os.environ | {"PYTHONPATH": str(ROOT)}
     done = subprocess.run(command, capture_output=True, env=environment, check=False)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    if done.returncode not in (0, 1):
+    if done.returncode not in (0, 1, 2) or not done.stdout:  # an uncertain answer has a report
         raise SystemExit(done.stderr.decode())
     seconds = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
     return json.loads(done.stdout), seconds

@@ -40,7 +40,7 @@ class Prediction:
             self.compare("pending pods", sum(len(group["pods"]) for group in self.report["pending"]), pending)
 
     def check_caveat(self, code: str, *, expected: bool = True) -> None:
-        """Compare whether the report has a caveat that counts in strict mode."""
+        """Compare whether the report has a caveat that can change the verdict."""
         codes = {caveat["code"] for caveat in self.report["cluster"]["caveats"] if caveat["weight"] != "note"}
         self.compare(f"caveat {code}", code in codes, expected)
 

@@ -46,7 +46,7 @@ class Helm:
     def whatif(self, line):
         """Return the exit code, and the ids of the blockers and unknowns."""
         before = self._state()
-        result = self.run(f"whatif {line} --strict-caveats --no-fixes --jobs 1 -o json")
+        result = self.run(f"whatif {line} --no-fixes --jobs 1 -o json")
         assert self._state() == before
         assert result.stdout, result.stderr
         findings = json.loads(result.stdout)["findings"]

@@ -13,7 +13,7 @@ def test_predicts_missing_service_account_and_config_map(cluster):
     spec = m.pod_spec(100) | {"serviceAccountName": "orders"}
     spec["containers"][0]["envFrom"] = [{"configMapRef": {"name": "settings"}}]
     release = cluster.write(m.deployment("web", 1, spec))
-    prediction = cluster.snapshot().predict("simulate", "-f", release, "--strict-caveats")
+    prediction = cluster.snapshot().predict("simulate", "-f", release)
     cluster.kubectl("apply", "-f", release)
     expect_event(cluster, 'serviceaccount "orders" not found')
     prediction.check(passed=False)
@@ -26,7 +26,7 @@ def test_predicts_missing_service_account_and_config_map(cluster):
         m.manifest("v1", "ConfigMap", "settings", m.NAMESPACE, data={"key": "do-not-store-me"}),
     )
     snapshot = cluster.snapshot()
-    prediction = snapshot.predict("simulate", "-f", release, "--strict-caveats")
+    prediction = snapshot.predict("simulate", "-f", release)
     cluster.kubectl("apply", "-f", release)
     cluster.expect(web=Pods(running=1))
     prediction.check(passed=True)

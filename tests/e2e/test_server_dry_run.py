@@ -72,6 +72,7 @@ def findings(result, prefix="dry-run"):
 
 
 @pytest.mark.smoke
+@pytest.mark.usefixtures("certain_answers")
 def test_validating_admission_policy_blocks_the_pods_in_every_command(cluster, install):
     rule = {"expression": "object.spec.containers.all(c, !c.image.contains('unsigned'))", "message": "sign the image"}
     policy = {"matchConstraints": {"resourceRules": [PODS], **own_namespace(cluster)}, "validations": [rule]}
@@ -87,9 +88,7 @@ def test_validating_admission_policy_blocks_the_pods_in_every_command(cluster, i
         result = ask_about_release(cluster, web, command=command)
         assert not result.passed, command
         assert "denied request: sign the image" in findings(result)["dry-run-pod-rejected"]["message"]
-    assert ask_about_release(
-        cluster, m.deployment("web", 1, r.SPEC), flags=("--server-dry-run", "--strict-caveats")
-    ).passed
+    assert ask_about_release(cluster, m.deployment("web", 1, r.SPEC), flags=("--server-dry-run",)).passed
     cluster.apply(web)
     cluster.expect()
 

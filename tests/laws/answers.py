@@ -25,6 +25,11 @@ class Answer:
         return json.loads(self.stdout)
 
     @property
+    def passes(self) -> bool:
+        """Whether nothing fails. A caveat may leave that uncertain."""
+        return self.exit_code == 0 or self.is_uncertain_pass
+
+    @property
     def is_error(self) -> bool:
         return self.exit_code == 2 and not self.is_uncertain_pass
 
@@ -102,7 +107,7 @@ def assert_same_verdict(first: Answer, second: Answer) -> None:
 
 
 def assert_passes(answer: Answer) -> None:
-    assert answer.exit_code == 0 or answer.depends_on_order()
+    assert answer.passes or answer.depends_on_order()
 
 
 def assert_fails(answer: Answer) -> None:

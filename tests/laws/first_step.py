@@ -49,18 +49,11 @@ def breach_of(before: Screen, after: Screen) -> str:
     if fix.proof == "passes" if fix else before.first_step.proof == "tested":
         if new_doubts := _doubts(after) - _doubts(before):
             return f"new doubt {', '.join(sorted(new_doubts))}"
-        return "" if _passes(after) else f"exit code {after.exit_code}"
+        return "" if after.passes else f"exit code {after.exit_code}"
     still_blocked = {entry.workload for entry in after.blocked}
-    has_helped = still_blocked.isdisjoint(fix.helps) if fix and fix.helps else _passes(after)
+    has_helped = still_blocked.isdisjoint(fix.helps) if fix and fix.helps else after.passes
     is_repeated = after.first_step is not None and effects_of(after.first_step) == effects_of(before.first_step)
     return "same step" if is_repeated and not has_helped else ""
-
-
-def _passes(screen: Screen) -> bool:
-    """A fix leaves the doubts that the first screen has listed, such as pods that the input lacks."""
-    has_blocker = any(caveat.blocks for answer in screen.answers for caveat in answer.caveats)
-    is_yes = {answer.simulated for answer in screen.answers} == {"yes"} and not has_blocker
-    return screen.exit_code == 0 or (is_yes and bool(_doubts(screen)))
 
 
 def _drain_flags(screen: Screen) -> list[str]:

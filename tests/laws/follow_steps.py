@@ -52,7 +52,7 @@ def save(folder: Path, name: str, outcome: Outcome) -> None:
 def traits(outcome: Outcome) -> list[str]:
     """Return what an input counts as. Only a command that fails with a screen counts."""
     screen = outcome.before
-    if screen.exit_code == 0 or not screen.text:
+    if screen.passes or not screen.text:
         return []
     actions = screen.first_step.actions if screen.first_step else ()
     applies = {

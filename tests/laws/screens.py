@@ -29,6 +29,8 @@ class Screen:
     answers: list[Answer]
     stderr: str
     reports: list
+    passes: bool
+    """Whether nothing fails. A caveat may leave that uncertain."""
 
     @property
     def blocked(self) -> list[Blocked]:
@@ -84,4 +86,5 @@ def show(command: str) -> Screen:
     answers = [call.args[1] for spy in (no, unknown, yes) for call in spy.call_args_list]
     reports = reports or [report for call in joined.call_args_list for report in call.args[0]]
     diagnostic = next(diagnostics, Diagnostic())
-    return Screen(command, result.exit_code, result.stdout, diagnostic, answers, result.stderr, reports)
+    passes = result.passed or result.is_uncertain_pass
+    return Screen(command, result.exit_code, result.stdout, diagnostic, answers, result.stderr, reports, passes)

@@ -93,7 +93,7 @@ def test_growth_after_right_sizing_multiplies_the_smaller_pods(trial, question, 
     """The nodes hold three pods of the old size, or twelve of the new one."""
     State(surges=True, max_replicas=10).write()
     answer = ask(question, Change("right-size", "vpa"), growth)
-    assert answer.exit_code == 0
+    assert answer.passes
     assert answer.figures == {"simulate": [], "plan": [0], "capacity": [2]}[question.split()[0]]
 
 

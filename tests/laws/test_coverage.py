@@ -36,7 +36,7 @@ def test_every_question_depends_on_the_spare_node(trial, name):
     """Otherwise a command could ignore a change, and still give the answer of the changed cluster."""
     spare = ask(QUESTIONS[name], cluster=SPARE.write("spare.json"))
     full = ask(QUESTIONS[name], cluster=FULL.write("full.json"))
-    assert spare.exit_code == 0
+    assert spare.passes
     assert full.verdict != "error"
     assert full.outcome != spare.outcome
 

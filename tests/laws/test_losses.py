@@ -107,7 +107,7 @@ def test_commands_agree_on_a_replacement_that_needs_another_object(kind, name, v
 
     (pool,) = ask("capacity", cluster, 0)["pools"]
 
-    assert ask("gate --survive nodes=1 --strict-caveats", cluster, 0)["verdict"] == verdict
+    assert ask("gate --survive nodes=1", cluster, 0)["verdict"] == verdict
     assert check_verdict(cluster, 0) == verdict
     assert pool["nodeLoss"]["survives"] == (verdict == "yes")
     assert pool["nodeLoss"]["failingNodes"] == (hosts if verdict == "no" else [])

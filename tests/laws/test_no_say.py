@@ -95,4 +95,4 @@ def test_tested_fix_removes_the_obstacle_for_every_command(problem):
         if question.startswith("check"):  # it goes on to disruptions
             assert "now" not in [entry["during"] for entry in answer.report["blocked"]]
         elif not question.startswith("capacity"):  # it is about further replicas
-            assert answer.exit_code == 0 or not show(f"{question} {options}").blocked
+            assert answer.passes or not show(f"{question} {options}").blocked

@@ -24,7 +24,7 @@ def test_exit_code_schema_headline_and_view_agree(trial, name):
     command = command_line(f"{QUESTIONS[name]} {trial.autoscale}", *trial.some_changes(2))
     answer = run(f"{command} -o json")
     assume(answer.verdict != "error")
-    assert answer.exit_code == (1 if answer.verdict == "no" else 0)
+    assert answer.exit_code == {"yes": 0, "no": 1, "unknown": 2}[answer.verdict]
 
     kind = (answer.report.get("items") or [answer.report])[0]["kind"]
     schema = files("kschedctl") / "reports" / "schemas" / f"{kind.lower()}.schema.json"
@@ -51,17 +51,16 @@ def test_junit_fails_with_the_gate(trial, name, verdict):
 
 @law(quick=1)
 @pytest.mark.parametrize("name", QUESTIONS)
-def test_drain_without_pdbs_fails_strict_mode_until_its_caveat_is_allowed(trial, name):
+def test_drain_without_pdbs_is_uncertain_until_its_caveat_is_allowed(trial, name):
     state = State(nodes=4)
     state.write()
     write_export("cluster.json", state.objects(), without_kind="PodDisruptionBudget")
     drain = Change("drain", "n2")
     answer = ask(QUESTIONS[name], drain)
     assert answer.verdict == "unknown"
-    strict = f"{QUESTIONS[name]} --strict-caveats"
-    assert ask(strict, drain).exit_code == 2
+    assert answer.exit_code == 2
     allowed = " ".join(f"--allow-caveat {code}" for code in sorted(answer.open_findings))
-    assert ask(f"{strict} {allowed}", drain).exit_code == 0
+    assert ask(f"{QUESTIONS[name]} {allowed}", drain).exit_code == 0
 
 
 @law(seeds=4)
@@ -69,7 +68,7 @@ def test_check_passes_with_its_own_report_as_the_baseline(trial):
     changes = trial.some_changes()
     answer = ask(QUESTIONS["check"], *changes)
     assume(answer.verdict == "no")
-    assert ask(f"{QUESTIONS['check']} --baseline {write('report.json', answer.stdout)}", *changes).exit_code == 0
+    assert ask(f"{QUESTIONS['check']} --baseline {write('report.json', answer.stdout)}", *changes).passes
 
 
 @law(quick=1)

@@ -74,13 +74,13 @@ def leading_cause(screen):
 
 
 def strength_of_fix(screen):
-    return PROOFS.index("passes" if screen.exit_code == 0 else screen.first_fix and screen.first_fix.proof)
+    return PROOFS.index("passes" if screen.passes else screen.first_fix and screen.first_fix.proof)
 
 
 def passes_or_names_old_pod(screen):
     """If the gate fails, its first step must be tested, and delete a pod that the stuck release has left pending."""
-    if screen.exit_code == 0 or (fix := screen.first_fix) is None:
-        return screen.exit_code == 0
+    if screen.passes or (fix := screen.first_fix) is None:
+        return screen.passes
     pending = {pod.name for pod in Cluster.load("after.json").records.store.all(Pod) if not pod.spec.node_name}
     deleted = {change.object.name for change in fix.changes if "delete" in change.entry}
     edits_release = any(change.file for change in fix.changes)
@@ -104,7 +104,7 @@ def test_retry_has_a_fix_that_is_as_well_tested(problem):
     is_weaker = first.exit_code == 1 and strength_of_fix(retry) < strength_of_fix(first)
     assert is_weaker == (problem.name in WEAKER_FIX)
     if retry.first_fix is not None and retry.first_fix.is_complete:
-        assert gate(problem, "after", f"{with_changes_of(retry.first_fix)} --no-fixes").exit_code == 0
+        assert gate(problem, "after", f"{with_changes_of(retry.first_fix)} --no-fixes").passes
 
 
 @pytest.mark.slow

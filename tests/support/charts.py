@@ -79,9 +79,9 @@ def snapshot(objects=(), cpu=2000, **header):
 
 
 def gate(objects=(), *flags, chart="web", output="json", **header):
-    """Gate the chart in strict mode."""
+    """Gate the chart."""
     Path("cluster.json").write_text(json.dumps(snapshot(objects, **header)))
-    options = ["--release", RELEASE, "-n", m.NAMESPACE, "-c", "cluster.json", "--strict-caveats", "--jobs", "1"]
+    options = ["--release", RELEASE, "-n", m.NAMESPACE, "-c", "cluster.json", "--jobs", "1"]
     return cli.run("gate", chart, *options, "-o", output, *flags, exit_codes=cli.ANY_VERDICT)
 
 

@@ -1,4 +1,4 @@
-"""Helpers for tests that ask one question in strict mode, and compare the findings that count."""
+"""Helpers for tests that ask one question, and compare the findings that count."""
 
 import json
 
@@ -34,7 +34,7 @@ def report_of(run_on, question, cluster, manifests=(PROBE,), *flags):
     elif question == "survives":
         options = {"expectations": {question: {"nodes": 1}}}
         question = "gate"
-    code, out = run_on(question, cluster, list(manifests), *flags, "--strict-caveats", "-o", "json", **options)
+    code, out = run_on(question, cluster, list(manifests), *flags, "-o", "json", **options)
     return code, json.loads(out)
 
 

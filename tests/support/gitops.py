@@ -1,4 +1,4 @@
-"""Small GitOps repositories, and what `render` and a strict gate make of a change to them."""
+"""Small GitOps repositories, and what `render` and a gate make of a change to them."""
 
 import contextlib
 import gzip
@@ -136,12 +136,12 @@ class RenderedChange:
         return self.container(name)["resources"]["requests"]["cpu"]
 
     def gate(self):
-        """Return the report of a strict gate on a cluster with spare capacity."""
+        """Return the report of a gate on a cluster with spare capacity."""
         namespaces = [NAMESPACE | {"metadata": {"name": name}} for name in ("flux-system", "argocd")]
         pod = resource("v1", "Pod", "system", "kube-system", nodeName="a1", **pod_spec("0"))
         items = [*NODES, *SYSTEM, NAMESPACE, *namespaces, pod | {"status": {"phase": "Running"}}]
         write_list("cluster.json", items)
-        line = "gate -f out/head --base out/base -c cluster.json --strict-caveats --no-fixes -o json"
+        line = "gate -f out/head --base out/base -c cluster.json --no-fixes -o json"
         return cli.run(*line.split(), exit_codes=(0, 1, 2)).report
 
 

@@ -63,4 +63,4 @@ def running(owner, names, container, *, labels=None, memory="4Gi", sidecars=(), 
 
 
 def gate(cluster, release, *flags, **other_files):
-    return cli.ask_json("gate --strict-caveats", cluster, release, *flags, exit_codes=(0, 1, 2), **other_files)
+    return cli.ask_json("gate", cluster, release, *flags, exit_codes=(0, 1, 2), **other_files)

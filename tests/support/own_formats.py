@@ -15,5 +15,5 @@ def catalogue(like, name="same", **fields):
 
 
 def caveats(report):
-    """The codes of the caveats that count for --strict-caveats."""
+    """The codes of the caveats that count for."""
     return [caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["weight"] != "note"]

@@ -1,4 +1,4 @@
-"""A healthy cluster with the usual add-ons, on which an ordinary release must pass a strict gate.
+"""A healthy cluster with the usual add-ons, on which an ordinary release must pass a gate.
 
 Write it to a file with `python -m tests.support.reference_cluster > cluster.json`.
 """

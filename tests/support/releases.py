@@ -23,7 +23,6 @@ VOLUMES = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
 KUSTOMIZATION = ("kustomize.toolkit.fluxcd.io/v1", "Kustomization")
 INSTANCE = {"app.kubernetes.io/instance": "shop"}
 CHART = INSTANCE | {"app.kubernetes.io/managed-by": "Helm"}
-STRICT = f"{SIMULATE} --strict-caveats"
 CSI_NODE = {"apiVersion": "storage.k8s.io/v1", "kind": "CSINode", "metadata": {"name": "n1"}, "spec": {"drivers": []}}
 
 

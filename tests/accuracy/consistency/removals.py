@@ -81,7 +81,7 @@ def is_shown(items: list[dict], rest: list[dict]) -> bool:
 def _passes(arguments: list[str], items: list[dict]) -> bool | None:
     Path("cluster.json").write_text(json.dumps(m.as_list(items)))
     with contextlib.suppress(cli.NoAnswerError):
-        flags = ["--strict-caveats", "--no-fixes", "--kubernetes-version", "1.34", "-q"]
+        flags = ["--no-fixes", "--kubernetes-version", "1.34", "-q"]
         return cli.run(*arguments, "-c", "cluster.json", *flags).passed
     return None
 

@@ -1,4 +1,4 @@
-"""Run the strict gate on a recorded scenario as the manual says, and compare with what the deploy tool did."""
+"""Run the gate on a recorded scenario as the manual says, and compare with what the deploy tool did."""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -31,7 +31,7 @@ def write_inputs(record, directory: Path) -> list[str]:
 
     If both revisions render the same, there is no change to check, so the gate is asked about the release itself.
     """
-    arguments = ["gate", "-c", str(write_snapshot(record, directory)), "-n", record["namespace"], "--strict-caveats"]
+    arguments = ["gate", "-c", str(write_snapshot(record, directory)), "-n", record["namespace"]]
     for option, part in (("-f", "release"), ("--base", "base")):
         if part == "release" or record["base"] not in (None, record["release"]):
             (path := directory / f"{part}.yaml").write_text(record[part])

@@ -8,17 +8,16 @@ from tests.accuracy.faults import program
 from tests.support.manifests import as_list
 
 
-def write_inputs(record: dict, directory: Path, *, strict: bool = True) -> dict[str, list[str]]:
+def write_inputs(record: dict, directory: Path) -> dict[str, list[str]]:
     """Write the inputs of a record, and return the arguments of each question by its name."""
     snapshots = record["snapshots"]
     change = record["change"]
     for name, data in {"before": snapshots["healthy"], **snapshots, "release": as_list(change["release"])}.items():
         (directory / f"{name}.json").write_text(json.dumps(data))
     check = ["drain", *change["drain"]] if change["drain"] else ["gate", "-f", f"{directory}/release.json"]
-    flags = ["--strict-caveats"] if strict else []
     return {
-        "healthy": ["explain", "-c", f"{directory}/healthy.json", *flags],
-        "check": [*check, "-c", f"{directory}/before.json", *flags],
+        "healthy": ["explain", "-c", f"{directory}/healthy.json"],
+        "check": [*check, "-c", f"{directory}/before.json"],
         "explain": ["explain", "-c", f"{directory}/after.json"],
     }
 

@@ -2,9 +2,9 @@
 
 | Score | Right if |
 |---|---|
-| verdict | Strict `gate` or `drain` exits with 0 if the change really succeeded, and with 1 if not |
+| verdict | `gate` or `drain` exits with 0 if the change really succeeded, and with 1 if not |
 | listed | `explain` lists exactly the workloads that are stuck afterward |
-| clean | Strict `explain` exits with 0 on the healthy cluster |
+| clean | `explain` exits with 0 on the healthy cluster |
 | named | One of the first two `settings` of the victim's cause is the faulty object and field |
 | corrected | The first fix that helps the victim changes that field |
 """

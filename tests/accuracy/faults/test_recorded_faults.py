@@ -44,7 +44,7 @@ def records_by_kind():
 def test_cause_and_first_fix_have_the_faulty_setting(in_tmp_path, kind):
     record = records_by_kind()[kind]
     (fault,) = record["faults"]
-    arguments = questions.write_inputs(record, in_tmp_path, strict=False)
+    arguments = questions.write_inputs(record, in_tmp_path)
     for question in score.diagnosing_questions(record):
         report = cli.run(*arguments[question], "-o", "json").report
         assert len(score.causes(fault, report)) == 1

@@ -16,7 +16,7 @@ _MAX_RULE_DEPTH = 4
 def evaluate(base: dict, case: Case) -> dict:
     """Return a row with a truth value for each figure, and the cause and fix behind them."""
     given = inputs(base, *case)
-    report = ask_report(given, "--strict-caveats", "--save-fix", FIX_FILE)
+    report = ask_report(given, "--save-fix", FIX_FILE)
     cause = next((entry["cause"] for entry in report["blocked"] if key(entry["workload"]) == case.workload), {})
     fixes = (fix for fix in report["fixes"] if case.workload in map(key, fix["helps"]))
     fix = next(fixes, {"proof": None, "changes": []})

@@ -143,7 +143,7 @@ def _said(arguments: Sequence[str]) -> Any:
     environment = os.environ | {"PYTHONPATH": str(ROOT), "KUBECONFIG": "/nowhere"}
     command = [sys.executable, "-m", "kschedctl", *arguments]
     done = subprocess.run(command, capture_output=True, env=environment, cwd=ROOT, check=False)
-    if done.returncode not in (0, 1):
+    if done.returncode not in (0, 1, 2) or not done.stdout:  # an uncertain answer has a report
         raise AssertionError(f"{' '.join(arguments)}: {done.returncode}: {done.stderr.decode()}")
     return json.loads(done.stdout)
 

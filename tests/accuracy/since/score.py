@@ -32,7 +32,7 @@ def score_record(record: dict, *flags: str) -> list[dict]:
     """Ask each question that must diagnose the faults of a record."""
     rows = []
     with tempfile.TemporaryDirectory() as directory:
-        arguments = fault_questions.write_inputs(record, Path(directory), strict=False)
+        arguments = fault_questions.write_inputs(record, Path(directory))
         for question in fault_score.diagnosing_questions(record):
             since = ("--since", f"{directory}/healthy.json")
             result = cli.run(*arguments[question], *since, *flags, "-o", "json", exit_codes=range(3))

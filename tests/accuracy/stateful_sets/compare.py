@@ -1,4 +1,4 @@
-"""Gate a recorded release in strict mode, and compare with what the real controller did."""
+"""Gate a recorded release, and compare with what the real controller did."""
 
 import json
 from collections import Counter
@@ -27,7 +27,7 @@ def write_inputs(record, directory: Path) -> list[str]:
     """Write the snapshot and the release, and return the arguments of the gate."""
     head = directory / "head.json"
     head.write_text(json.dumps(m.as_list(record["head"])))
-    return ["gate", "-f", str(head), "-c", str(write_snapshot(record, directory)), "--strict-caveats"]
+    return ["gate", "-f", str(head), "-c", str(write_snapshot(record, directory))]
 
 
 def compare(record, directory: Path) -> Comparison:

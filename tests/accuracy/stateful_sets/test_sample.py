@@ -11,7 +11,7 @@ RECORDS = read_records(Path(__file__).with_name("sample.jsonl.xz"))
 
 
 @pytest.mark.parametrize("record", RECORDS, ids=lambda record: str(record["seed"]))
-def test_strict_gate_agrees_with_the_real_controller(record, tmp_path):
+def test_gate_agrees_with_the_real_controller(record, tmp_path):
     assert compare.compare(record, tmp_path).agrees
 
 

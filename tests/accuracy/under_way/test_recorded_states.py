@@ -23,7 +23,7 @@ BOUND_REPLACEMENTS = ("d-image", "d-shared")
 
 
 def replay(record, command):
-    command += " --strict-caveats --no-fixes"
+    command += " --no-fixes"
     return cli.ask_json(command, record["snapshot"], r=record.get("release"), exit_codes=cli.ANY_VERDICT)
 
 

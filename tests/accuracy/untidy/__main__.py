@@ -1,4 +1,4 @@
-"""Record releases on untidy clusters with a real control plane, or compare the records with strict gates."""
+"""Record releases on untidy clusters with a real control plane, or compare the records with gates."""
 
 import argparse
 import json

@@ -1,4 +1,4 @@
-"""Gate a recorded release in strict mode, and compare with what the real control plane did."""
+"""Gate a recorded release, and compare with what the real control plane did."""
 
 import json
 from collections import Counter
@@ -50,7 +50,7 @@ def write_inputs(record, directory: Path) -> list[str]:
         return str(path)
 
     comparison = ["--base", write("base")] if "base" in record else ["--only-new"]
-    return ["gate", "-f", write("head"), *comparison, "-c", str(write_snapshot(record, directory)), "--strict-caveats"]
+    return ["gate", "-f", write("head"), *comparison, "-c", str(write_snapshot(record, directory))]
 
 
 def compare(record, directory: Path, options=()) -> Comparison:

@@ -13,7 +13,7 @@ RECORDS = read_records(Path(__file__).with_name("sample.jsonl.xz"))
 
 
 @pytest.mark.parametrize("record", RECORDS, ids=lambda record: str(record["seed"]))
-def test_strict_gate_passes_only_the_releases_that_fit(record, tmp_path):
+def test_gate_passes_only_the_releases_that_fit(record, tmp_path):
     comparison = compare.compare(record, tmp_path)
 
     assert (comparison.verdict == "yes") == (comparison.real == compare.SPARE)

@@ -1,4 +1,4 @@
-"""The Action and the GitLab template run a strict gate and keep one comment, against a mock API on loopback."""
+"""The Action and the GitLab template run a gate and keep one comment, against a mock API on loopback."""
 
 import json
 import os
@@ -252,7 +252,7 @@ def test_action_passes_every_input_through_the_environment():
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="runs bash")
-def test_last_step_runs_a_strict_gate_and_comments(api):
+def test_last_step_runs_a_gate_and_comments(api):
     Path("manifests").mkdir()
     Path("prod.json").write_text(json.dumps(node("n1")))
     Path("manifests/web.json").write_text(json.dumps(pod("web")))

@@ -301,20 +301,17 @@ OLD_SLICE = "apiVersion: resource.k8s.io/v1alpha3\nkind: ResourceSlice\nmetadata
 def test_unsupported_version_falls_back_to_nearest_with_caveat(run):
     arguments = explain_args("explain-somewhere", "--kubernetes-version", "1.31")
     result = run(*arguments)
-    assert result.code == 0
+    assert result.code == 2
     assert "Kubernetes 1.31 is not supported This result is for 1.34" in " ".join(result.out.split())
-    assert run(*arguments, "--strict-caveats").code == 2
 
 
-@pytest.mark.parametrize("strict", [False, True])
-def test_uncalled_extender_is_a_caveat_and_fails_strict_caveats(run, tmp_path, strict):
+def test_uncalled_extender_makes_the_answer_uncertain(run, tmp_path):
     config = tmp_path / "config.yaml"
     config.write_bytes(EXTENDER)
-    more = ["--strict-caveats"] if strict else []
-    result = run(*explain_args("explain-tie", "--scheduler-config", str(config), *more))
-    assert ("Cannot tell" if strict else "is uncertain: extender") in " ".join(result.out.split())
+    result = run(*explain_args("explain-tie", "--scheduler-config", str(config)))
+    assert result.out.startswith("! Cannot tell")
     assert "http://extender.example.com" in result.out
-    assert result.code == (2 if strict else 0)
+    assert result.code == 2
 
 
 @pytest.mark.parametrize("claims", [True, False], ids=["a pod with claims", "a pod without"])
@@ -323,7 +320,7 @@ def test_unsupported_resource_slice_is_a_caveat_only_for_dra_pods(run, tmp_path,
     pod = POD % "a"
     if claims:
         pod = pod.replace("spec:", "spec:\n  resourceClaims: [{name: c, resourceClaimName: c}]")
-    result = run("explain", "-", "-c", cluster, "--strict-caveats", stdin=pod.encode())
+    result = run("explain", "-", "-c", cluster, stdin=pod.encode())
     reported = "ignores 1 ResourceSlice in version resource.k8s.io/v1alpha3" in " ".join(result.out.split())
     assert (reported, result.code) == ((True, 2) if claims else (False, 0))
 
@@ -336,10 +333,10 @@ def test_quiet_still_warns_about_version_mismatch(run, tmp_path):
     assert result.err == "warning: the cluster runs v1.34.1, but this result is for 1.36\n"
 
 
-def test_exported_pods_on_unknown_nodes_do_not_fail_strict_caveats(run, tmp_path):
+def test_exported_pods_on_unknown_nodes_do_not_make_it_uncertain(run, tmp_path):
     exported = "{apiVersion: v1, kind: Pod, metadata: {name: a, uid: a}, spec: {nodeName: gone}}\n---\n"
     cluster = write_cluster(tmp_path, "n1", more=exported)
-    result = run("explain", "-", "-c", cluster, "--strict-caveats", stdin=(POD % "b").encode())
+    result = run("explain", "-", "-c", cluster, stdin=(POD % "b").encode())
     assert "the pods on gone were ignored" in " ".join(result.out.split())
     assert result.code == 0
 
@@ -519,8 +516,8 @@ def test_pods_displaced_by_node_removal_are_scheduled_first(run, in_the_root):
     assert answer["selectedNode"] == "n2-new-1"
 
 
-def test_handwritten_nodes_without_pods_pass_strict_caveats_with_a_note(run, tmp_path):
-    result = run("explain", "-", "-c", write_cluster(tmp_path, "n1"), "--strict-caveats", stdin=(POD % "a").encode())
+def test_handwritten_nodes_without_pods_pass_with_a_note(run, tmp_path):
+    result = run("explain", "-", "-c", write_cluster(tmp_path, "n1"), stdin=(POD % "a").encode())
     assert result.code == 0
     assert "Note: the cluster input has no pods, so all nodes count as empty" in " ".join(result.out.split())
 
@@ -530,6 +527,6 @@ def test_a_namespace_with_a_node_selector_is_a_caveat(run, tmp_path, key):
     metadata = f"{{name: default, annotations: {{{key}: a=b}}}}"
     namespace = f"{{apiVersion: v1, kind: Namespace, metadata: {metadata}}}\n---\n"
     cluster = write_cluster(tmp_path, "n1", more=RUNNING + namespace)
-    result = run("explain", "-", "-c", cluster, "--strict-caveats", stdin=(POD % "a").encode())
+    result = run("explain", "-", "-c", cluster, stdin=(POD % "a").encode())
     assert result.code == 2
     assert f"has the annotation {key}=a=b" in " ".join(result.out.split())

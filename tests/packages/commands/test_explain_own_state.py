@@ -65,9 +65,10 @@ def test_node_details_keep_the_verdict(option, fields):
 
 
 @OWNERS
+@pytest.mark.usefixtures("certain_answers")
 def test_healthy_pod_passes_beside_a_crashing_one(owner):
     pods = [s.pod("one", owner), s.pod("two", owner, on="a2", **CRASHING)]
-    assert explain("one --strict-caveats", s.node("a2"), WEB, REPLICA_SET, AGENT, *pods).passed
+    assert explain("one", s.node("a2"), WEB, REPLICA_SET, AGENT, *pods).passed
 
 
 @pytest.mark.parametrize("fields", [CRASHING, {"on": "b1", "ready": False}, {"on": "b1"}])
@@ -79,8 +80,9 @@ def test_pod_selector_workload_and_cluster_give_one_cause(fields):
 
 @pytest.mark.parametrize("arguments", ["deploy/web", "deploy/web --node a1", "-l app=web", ""])
 @pytest.mark.parametrize(("node", "code"), [("b1", 1), ("a1", 0)])
+@pytest.mark.usefixtures("certain_answers")
 def test_ready_condition_does_not_count_on_a_dead_node(arguments, node, code):
-    result = explain(f"{arguments} --strict-caveats", down("b1"), WEB, REPLICA_SET, s.pod("one", REPLICA_SET, on=node))
+    result = explain(f"{arguments}", down("b1"), WEB, REPLICA_SET, s.pod("one", REPLICA_SET, on=node))
     assert result.exit_code == code
     assert all(item["running"]["ready"] == 1 - code for item in items(result) if item.get("running"))
 
@@ -88,7 +90,7 @@ def test_ready_condition_does_not_count_on_a_dead_node(arguments, node, code):
 @pytest.mark.parametrize("node", ["a1", "b1"])
 def test_strict_simulation_of_the_present_notices_a_dead_node(node):
     objects = [NODE, down("b1"), WEB, REPLICA_SET, s.pod("one", REPLICA_SET, on=node)]
-    assert ask("simulate --strict-caveats", objects, exit_codes=ANY_VERDICT).passed == (node == "a1")
+    assert ask("simulate", objects, exit_codes=ANY_VERDICT).passed == (node == "a1")
 
 
 def test_starting_pod_does_not_hide_a_crashing_one_from_a_selector():
@@ -133,7 +135,7 @@ def test_caveat_applies_to_the_verdict_but_not_to_a_count(name):
     assert "1.30" in rest
     assert "1.30" not in headline
     assert ask(f"explain {name} -n shop -q", objects).stdout.split() == headline.split()
-    strict = ask_json(f"explain {name} -n shop --strict-caveats", objects, exit_codes=[2])
+    strict = ask_json(f"explain {name} -n shop", objects, exit_codes=[2])
     assert strict.report["verdict"] == "unknown"
 
 
@@ -162,10 +164,11 @@ def test_node_names_its_stuck_pods():
     assert (result.exit_code, list(result.report["stuckPods"])) == (0, ["shop/one"])
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_nodes_are_listed_with_the_unhealthy_first():
     result = explain("nodes", down("b1"), s.pod("one"))
     assert (result.exit_code, [node["state"] for node in result.report["nodes"]]) == (1, ["unhealthy", "schedulable"])
-    assert explain("nodes --strict-caveats", s.pod("one")).passed
+    assert explain("nodes", s.pod("one")).passed
 
 
 @pytest.mark.parametrize("name", ["nodes", "pvc/data", "pdb/web"])
@@ -189,6 +192,7 @@ def test_pvc_or_pdb_without_workloads_is_no_pass(name):
 
 
 @pytest.mark.parametrize(("second_node", "is_uneven"), [("a1", True), ("b1", False)])
+@pytest.mark.usefixtures("certain_answers")
 def test_spread_counts_the_workloads_that_share_it(second_node, is_uneven):
     selector = {"matchExpressions": [{"key": "app", "operator": "Exists"}]}
     rule = {"maxSkew": 1, "topologyKey": m.ZONE, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector}
@@ -196,7 +200,7 @@ def test_spread_counts_the_workloads_that_share_it(second_node, is_uneven):
     for name, node in (("first", "a1"), ("second", second_node)):
         deployment, replica_set = s.deployment(name, spec=m.pod_spec(100, topologySpreadConstraints=[rule]))
         objects += [deployment, replica_set, s.pod(f"{name}-1", replica_set, on=node)]
-    result = explain("deploy/first --strict-caveats", *objects)
+    result = explain("deploy/first", *objects)
     assert (result.exit_code, bool(result.report["running"].get("uneven"))) == (0, is_uneven)
     assert not is_uneven or not result.report["running"]["uneven"]["fixes"]
 

@@ -55,9 +55,10 @@ UNEVEN = {
 
 
 @pytest.mark.parametrize("cause", UNEVEN)
+@pytest.mark.usefixtures("certain_answers")
 def test_uneven_pods_get_their_cause_and_a_tested_step(cause):
     others, spec, is_guess, step = UNEVEN[cause]
-    code, report, screen = run(f"{WEB} --strict-caveats", [*others, *placed(TOGETHER, spec)])
+    code, report, screen = run(f"{WEB}", [*others, *placed(TOGETHER, spec)])
 
     uneven = report["running"]["uneven"]
     assert (code, uneven["cause"], uneven["guess"], "probably" in screen) == (0, cause, is_guess, is_guess)
@@ -67,8 +68,9 @@ def test_uneven_pods_get_their_cause_and_a_tested_step(cause):
 
 
 @pytest.mark.parametrize("cause", UNEVEN)
+@pytest.mark.usefixtures("certain_answers")
 def test_even_pods_raise_no_alarm(cause):
-    code, report, screen = run(f"{WEB} --strict-caveats", [*NODES, *placed(APART * 2, UNEVEN[cause][1])])
+    code, report, screen = run(f"{WEB}", [*NODES, *placed(APART * 2, UNEVEN[cause][1])])
 
     assert (code, report["running"]["nodes"], report["running"]["uneven"]) == (0, {"a1": 2, "b1": 2}, None)
     assert screen.startswith("✓ shop/web has 4 of 4 pods ready")
@@ -139,9 +141,10 @@ def test_manifest_counts_the_replicas_that_fit(kind, count, verdict):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("certain_answers")
 def test_workloads_of_one_file_are_counted_together():
     release = [m.deployment(name, count, m.pod_spec(1500)) for name, count in [("a", 4), ("b", 4), ("c", 5)]]
-    code, report, screen = run("explain --strict-caveats --no-fixes", [*NODES, *BACKGROUND], *release)
+    code, report, screen = run("explain --no-fixes", [*NODES, *BACKGROUND], *release)
 
     assert (code, [item["verdict"] for item in report["items"]]) == (2, ["yes", "unknown", "unknown"])
     assert screen.startswith("! Together, 4 of 13 pods")
@@ -207,13 +210,14 @@ def test_preempt_of_a_running_pod_names_its_past_victims():
         (("TaintManagerEviction", "Marking for deletion Pod shop/web-1-x"), "NoExecute"),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_pod_that_is_gone_is_explained_from_its_event(event, words):
     cluster = [*NODES, *placed(APART, PLAIN), eviction_event("web-1-x", *event)]
     code, report, screen = run("explain pod/web-1-x -n shop", cluster)
 
     assert (code, report["outcome"], report["pod"]["owner"]["name"]) == (0, "Evicted", "web")
     assert words in screen
-    code, report, screen = run("explain --strict-caveats", cluster)
+    code, report, screen = run("explain", cluster)
     assert (code, "recently-evicted" in codes(report), words in screen) == (0, True, True)
 
 
@@ -258,9 +262,10 @@ def test_snapshot_keeps_the_message_of_an_eviction_unless_it_is_redacted(output)
         (PLAIN, 20, 100, False),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_missing_requests_are_noted_if_they_matter(command, spec, replicas, taken, is_noted):
     cluster = [*NODES, *placed(APART, m.pod_spec(taken), "other")]
-    code, report, _ = run(f"{command} --strict-caveats", cluster, m.deployment("web", replicas, spec))
+    code, report, _ = run(f"{command}", cluster, m.deployment("web", replicas, spec))
 
     assert (code, "no-requests" in codes(report)) == (0, is_noted)
 
@@ -268,9 +273,10 @@ def test_missing_requests_are_noted_if_they_matter(command, spec, replicas, take
 @pytest.mark.parametrize(
     ("before", "spec", "is_noted"), [(APART, PREFERS_A, True), (["a1", "a1"], PREFERS_A, False), (APART, PLAIN, False)]
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_gate_notes_replicas_that_a_rollout_brings_together(before, spec, is_noted):
     cluster = [*NODES, *placed(before, m.pod_spec(200))]
-    code, report, _ = run("gate --strict-caveats", cluster, m.deployment("web", 2, spec))
+    code, report, _ = run("gate", cluster, m.deployment("web", 2, spec))
 
     assert (code, "replicas-end-together" in codes(report)) == (0, is_noted)
 

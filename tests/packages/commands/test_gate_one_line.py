@@ -101,8 +101,9 @@ def test_bad_value_is_an_error_with_a_hint(gate, options, hint):
     assert hint in done.err
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_options_add_to_a_scenario(gate):
-    done = gate("scenario.json --survive zones=1 --max-utilization cpu=80% --strict-caveats -o json")
+    done = gate("scenario.json --survive zones=1 --max-utilization cpu=80% -o json")
 
     expectations = json.loads(done.out)["scenarios"][0]["expectations"]
     assert done.code == 0

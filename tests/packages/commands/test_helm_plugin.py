@@ -106,7 +106,7 @@ def test_every_flag_of_the_installed_helm_is_known(command):
 def test_flag_changes_the_answer(template, objects, passing, failing):
     write_chart({"extra": template})
     write_files(cluster=snapshot([*deployed(), *objects]))
-    line = "gate --helm upgrade api ./web --set cpu=1 -n shop -c cluster.json --strict-caveats --no-fixes -o json"
+    line = "gate --helm upgrade api ./web --set cpu=1 -n shop -c cluster.json --no-fixes -o json"
     results = [cli.run(*f"{line} {flags}".split(), exit_codes=cli.ANY_VERDICT) for flags in (passing, failing)]
     assert verdict(results[0]) == (0, [])
     assert results[1].exit_code != 0
@@ -124,9 +124,10 @@ def test_helm_runs_the_plugin_and_passes_on_its_exit_code(monkeypatch):
 
 
 @pytest.mark.needs("helm")
+@pytest.mark.usefixtures("certain_answers")
 def test_upgrade_of_a_release_without_a_trace_advises_install():
     write_chart()
     write_files(cluster=snapshot())
-    line = "gate --helm upgrade api ./web --set cpu=1 -n shop -c cluster.json --strict-caveats"
+    line = "gate --helm upgrade api ./web --set cpu=1 -n shop -c cluster.json"
     assert "--install" in cli.run(*line.split(), exit_codes=[2]).text
     assert cli.run(*line.split(), "--install").passed

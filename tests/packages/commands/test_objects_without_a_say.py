@@ -39,8 +39,9 @@ def hopeless(namespace):
         ([N1, m.node("n2", tainted=True)], m.deployment("web", 2, PREFERS_N1), False),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_new_replicas_on_one_node_get_the_note_of_an_update(cluster, workload, is_noted):
-    result = cli.ask_json("simulate --no-fixes --strict-caveats --allow-caveat no-pods", cluster, [workload])
+    result = cli.ask_json("simulate --no-fixes --allow-caveat no-pods", cluster, [workload])
 
     assert ("replicas-end-together" in codes(result), result.exit_code) == (is_noted, 0)
 

@@ -57,7 +57,7 @@ EXTENDER = "--scheduler-config config-extender.json"
 INPUTS = {
     "--add-node": Use("node.json"),
     "--arrivals": Use("arrivals.csv"),
-    "--base": Use("huge.json", "--strict-caveats {flag} {path}"),  # otherwise a broken base is only a caveat
+    "--base": Use("huge.json", "{flag} {path}"),
     "--base-kustomize": Use("overlay"),
     "--baseline": Use("report.json"),
     "--catalogue": Use("types.json"),

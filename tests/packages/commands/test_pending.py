@@ -152,12 +152,10 @@ def test_exit_code_is_1_if_any_pod_stays_pending(run, pods, explain, preempt, ou
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_caveat_on_any_pod_fails_strict_caveats(run, verb):
+def test_caveat_on_any_pod_is_uncertain(run, verb):
     selector = {"namespaceSelector": {"matchLabels": {"a": "b"}}, "labelSelector": {}, "topologyKey": "x"}
     near = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [selector]}}
-    result = run(
-        verb, "--strict-caveats", "-c", write_yaml("cluster.yaml", [*NODES, *SMALL, pod("near", affinity=near)])
-    )
+    result = run(verb, "-c", write_yaml("cluster.yaml", [*NODES, *SMALL, pod("near", affinity=near)]))
     assert result.code == 2
     assert "the answer may be wrong" in result.err
 

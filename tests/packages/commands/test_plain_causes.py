@@ -22,13 +22,14 @@ def first_blocked(cluster, spec):
     ("is_cordoned", "rule", "is_held"),
     [(True, {"minAvailable": 1}, True), (True, {"maxUnavailable": 1}, False), (False, {"minAvailable": 1}, False)],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_pod_on_a_cordoned_node_is_shown_with_the_pdb_that_holds_it(name, is_cordoned, rule, is_held):
     deployment, replica_set = s.deployment("web", 1, m.pod_spec(100))
     pod = s.pod("web-abc-1", replica_set, on="n1")
     pod["metadata"]["labels"] = replica_set["spec"]["template"]["metadata"]["labels"]
     nodes = [m.node("n1") | {"spec": {"unschedulable": is_cordoned}}, m.node("n2")]
     cluster = [*nodes, deployment, replica_set, pod, m.pdb("web", **rule)]
-    command = f"explain {name} -n {m.NAMESPACE} --strict-caveats"
+    command = f"explain {name} -n {m.NAMESPACE}"
 
     held = cli.ask_json(command, cluster).report["running"]["blockingDrain"]
 
@@ -108,7 +109,7 @@ def test_new_node_is_uncertain_if_its_node_claims_expect_too_little_memory(expec
     spec = m.pod_spec(100)
     spec["containers"][0]["resources"]["requests"]["memory"] = "2Gi"
     cluster = [node, claim, pool(), node_class("a"), s.pod("old", on="n1")]
-    command = "simulate --autoscale --strict-caveats --kubernetes-version 1.34"
+    command = "simulate --autoscale --kubernetes-version 1.34"
 
     assert (
         cli.ask_json(command, cluster, [m.pod("web", spec)], exit_codes=cli.ANY_VERDICT).report["verdict"] == verdict

@@ -92,7 +92,7 @@ def test_unknown_plugin_is_rejected_unless_ignored_by_flag(run, config):
     result = run(*QUICKSTART, *config(), "--ignore-unknown-plugins", "-o", "json")
     caveats = {caveat["code"]: caveat["message"] for caveat in json.loads(result.out)["cluster"]["caveats"]}
     assert caveats["plugins-ignored"] == "this result ignores the unknown scheduler plugin Quiet"
-    assert run(*QUICKSTART, *config(), "--ignore-unknown-plugins", "--strict-caveats").code == 2
+    assert run(*QUICKSTART, *config(), "--ignore-unknown-plugins").code == 2
 
 
 def test_config_view_shows_default_args_of_custom_plugin(run, plugin, config):

@@ -40,7 +40,7 @@ def _files(in_tmp_path):
 
 @pytest.mark.parametrize("line", COMMANDS)
 def test_manifest_from_stdin_is_read_and_its_caveat_can_be_accepted(run, line):
-    arguments = [*line.split(), "-f", "-", "-c", "c.json", "--strict-caveats", "--allow-caveat", "kind-absent", "-q"]
+    arguments = [*line.split(), "-f", "-", "-c", "c.json", "--allow-caveat", "kind-absent", "-q"]
     accepted = run(*arguments, "--allow-caveat", "unknown-fields", stdin=MISSPELLED)
     assert (accepted.code, accepted.err.count("nodeSelecter")) == (0, 1)
     assert run(*arguments, stdin=MISSPELLED).code == 2

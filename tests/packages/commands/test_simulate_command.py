@@ -141,7 +141,7 @@ def test_namespace_flag_applies_to_scale_target(run):
     assert json.loads(result.out)["wanted"] == 2
 
 
-def test_strict_caveats_exits_2_for_uncalled_extender(run, tmp_path):
+def test_uncalled_extender_exits_with_2(run, tmp_path):
     configuration = tmp_path / "scheduler.yaml"
     configuration.write_text(
         "{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration, "
@@ -156,10 +156,9 @@ def test_strict_caveats_exits_2_for_uncalled_extender(run, tmp_path):
         "shop/deploy/web=3",
     )
 
-    assert run(*arguments).code == 0
-    strict = run(*arguments, "--strict-caveats")
-    assert strict.code == 2
-    assert "extenders-not-called" in strict.err
+    result = run(*arguments)
+    assert result.code == 2
+    assert "extenders-not-called" in result.out
 
 
 def test_invalid_quantity_in_patch_exits_2(run, tmp_path):
@@ -269,7 +268,7 @@ def test_unknown_custom_resource_is_reported_as_caveat(run, tmp_path):
     arguments = ("simulate", str(manifest), *CLUSTER)
 
     assert "Fleet objects are not counted" in " ".join(run(*arguments).out.split())
-    assert run(*arguments, "--strict-caveats").code == 2
+    assert run(*arguments).code == 2
 
 
 def test_gate_reports_caveats_of_its_scenarios(run, tmp_path):
@@ -281,7 +280,7 @@ def test_gate_reports_caveats_of_its_scenarios(run, tmp_path):
     )
 
     assert "Cannot tell whether the gate passes: any pods" in " ".join(run("gate", str(scenario)).out.split())
-    assert run("gate", str(scenario), "--strict-caveats").code == 2
+    assert run("gate", str(scenario)).code == 2
 
 
 def test_arrivals_csv_is_replayed_through_scheduling_queue(run, tmp_path):

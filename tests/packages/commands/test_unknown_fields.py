@@ -84,20 +84,20 @@ class TestEveryCommand:
         (caveat,) = caveats_in(json.loads(result.out))
         assert (caveat["message"], caveat["weight"]) == (CAVEAT, "unknown")
 
-    def test_unknown_field_fails_strict_caveats(self, run, arguments):
-        result = run(*arguments, "-c", "cluster.yaml", "--strict-caveats", "-q")
+    def test_unknown_field_is_uncertain(self, run, arguments):
+        result = run(*arguments, "-c", "cluster.yaml", "-q")
         assert result.code == 2
         assert result.err == WARNING + ERROR
 
     def test_next_step_suggests_correcting_the_field(self, run, arguments):
-        result = run(*arguments, "-c", "cluster.yaml", "--strict-caveats")
+        result = run(*arguments, "-c", "cluster.yaml")
         assert "Next step: correct or remove the unknown fields" in " ".join(result.out.split())
         assert "--allow-caveat" not in result.out
 
 
 def test_no_unread_finding_is_not_repeated_as_a_caveat(run):
     Path("gate.yaml").write_text(GATE.replace("schedulable: all", "noUnread: true"))
-    result = run("gate", "gate.yaml", "-c", "cluster.yaml", "--strict-caveats")
+    result = run("gate", "gate.yaml", "-c", "cluster.yaml")
     assert (result.code, result.err, result.out.count("tolerationz")) == (1, WARNING, 1)
 
 

@@ -33,7 +33,7 @@ def exit_code(command, stdin):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "stdin", stdin)
         try:
-            return cli.run(*command.split(), "--strict-caveats", "-c", cluster, exit_codes=cli.ANY_VERDICT).exit_code
+            return cli.run(*command.split(), "-c", cluster, exit_codes=cli.ANY_VERDICT).exit_code
         except UsageError:
             return 2
 

@@ -105,7 +105,7 @@ def test_failed_list_of_names_is_not_a_pass(run_live, server, reply, weight):
     supplied = m.manifest("v1", "ConfigMap", "lost", "shop")
 
     assert weights(run_live("gate -f release.yaml", needing("lost")), "config-missing") == [weight]
-    assert run_live("gate -f release.yaml --strict-caveats", needing("lost"), supplied).code == 0
+    assert run_live("gate -f release.yaml", needing("lost"), supplied).code == 0
 
 
 def test_idle_workload_beyond_the_limit_raises_no_alarm(run_live, server, monkeypatch):
@@ -117,7 +117,7 @@ def test_idle_workload_beyond_the_limit_raises_no_alarm(run_live, server, monkey
         "/apis/batch/v1/cronjobs", items("CronJob", m.manifest("batch/v1", "CronJob", "report", "shop", spec=spec))
     )
 
-    assert run_live("explain cronjob/report -n shop --strict-caveats").code == 0
+    assert run_live("explain cronjob/report -n shop").code == 0
 
 
 def test_deadline_during_the_names_is_reported(run_live, server, retry_clock):

@@ -58,7 +58,7 @@ def test_timeout_is_reported(command, message):
     ],
 )
 def test_other_states_pass(cluster):
-    assert ask("explain --strict-caveats", cluster)["verdict"] == "yes"
+    assert ask("explain", cluster)["verdict"] == "yes"
 
 
 def test_snapshot_keeps_the_revisions_that_show_a_rollback():

@@ -97,9 +97,7 @@ def test_screen_states_lower_bounds_and_what_it_skipped():
     assert "Skipped: 4 losses or drains in full pools, and most pods of a zone loss." in text
 
 
-@pytest.mark.parametrize(
-    "options", ["-o wide", "-o json", "-o markdown", "--strict-caveats", "--baseline b.json", "--save-fix f.yaml"]
-)
+@pytest.mark.parametrize("options", ["-o wide", "-o json", "-o markdown", "--baseline b.json", "--save-fix f.yaml"])
 def test_other_outputs_skip_nothing(options, tmp_path, monkeypatch):
     (tmp_path / "b.json").write_text(cli.ask("check -o json", [*nodes_of("x", 3), *app("web", "x0", "x1")]).stdout)
     monkeypatch.setattr(risks.ClusterRisks, "_leads_summary", lambda *_: pytest.fail("may skip"))

@@ -64,8 +64,9 @@ STATES = {
 
 
 @pytest.mark.parametrize(("node", "objects", "state", "exit_code"), STATES.values(), ids=STATES)
+@pytest.mark.usefixtures("certain_answers")
 def test_state_and_strict_exit_code(node, objects, state, exit_code):
-    result = case("explain node/a1", node, objects).run("--strict-caveats", "--no-fixes")
+    result = case("explain node/a1", node, objects).run("--no-fixes")
     assert (result.report["state"], result.exit_code) == (state, exit_code)
 
 

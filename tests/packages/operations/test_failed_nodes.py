@@ -83,8 +83,9 @@ def test_other_pods_of_such_a_node_still_need_room(in_tmp_path, cpu, verdict):
         ({"pods": "7", "requests.cpu": "3"}, ("--fail-mode", "unreachable"), 0),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_pods_of_an_unreachable_node_stay_in_the_object_count(gate, hard, flags, code):
-    options = ("--survive", "nodes=1", "--no-fixes", "--strict-caveats", "--orders", "2", *flags)
+    options = ("--survive", "nodes=1", "--no-fixes", "--orders", "2", *flags)
 
     done, _ = gate([m.quota(hard), app("web", 3)], [m.quota(hard), app("web", 6)], *options, nodes=NODES)
 

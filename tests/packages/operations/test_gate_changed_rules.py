@@ -109,7 +109,7 @@ def test_rule_that_refuses_the_next_pod_fails_survive(change, rule, kind):
     running = [workload(kind, **fields)]
 
     assert change(running, base, harmful, *SURVIVE)[0].code == 1
-    assert change(running, base, healthy, *SURVIVE, "--strict-caveats")[0].code == 0
+    assert change(running, base, healthy, *SURVIVE)[0].code == 0
 
 
 @pytest.mark.parametrize("flags", [(), ("--only-new",)])
@@ -120,7 +120,7 @@ def test_refusal_is_an_unknown_without_survive(change, rule, flags):
 
     done, result = change(running, base, harmful, *flags, with_base=False)
     assert (done.code, weights(result)[CODE]) == (0, "unknown")
-    assert change(running, base, healthy, *flags, "--strict-caveats", with_base=False)[0].code == 0
+    assert change(running, base, healthy, *flags, with_base=False)[0].code == 0
 
 
 def claim_limit(size):
@@ -147,7 +147,7 @@ def test_next_pod_needs_its_ephemeral_volume(change, rule, kind):
         return change(running, [STORAGE], head, *flags, idle=idle)
 
     assert weights(ask(harmful)[1]).get(CODE) == "unknown"
-    assert ask(healthy, "--strict-caveats")[0].code == 0
+    assert ask(healthy)[0].code == 0
 
 
 def test_workload_that_will_create_no_pod_is_not_tried(change):

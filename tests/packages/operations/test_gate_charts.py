@@ -292,7 +292,7 @@ def test_namespace_exists_only_if_helm_creates_it():
 @pytest.mark.parametrize("command", ["simulate", "plan --catalogue types.json"])
 def test_other_commands_take_a_chart_and_doubt_what_they_do_not_try(command):
     write_chart({"web": WEB.replace("maxUnavailable: 0", "maxUnavailable: 1")})
-    line = f"{command} web --release api --set replicas=2 -n shop -c cluster.json --strict-caveats -o json"
+    line = f"{command} web --release api --set replicas=2 -n shop -c cluster.json -o json"
     for objects, expected in (([], PASS), ([*deployed(), *deployed("indexer")], HISTORY)):
         write_files(cluster=snapshot(objects), types=catalogue("a1"))
         assert verdict(cli.run(*line.split(), exit_codes=cli.ANY_VERDICT)) == expected

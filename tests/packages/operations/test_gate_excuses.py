@@ -55,7 +55,7 @@ def test_blocker_of_a_new_template_counts(gate, image, code):
     ],
 )
 def test_failure_that_the_cluster_lacks_is_uncertain(gate, running, base, expect):
-    arguments = (base, [*base, CONFIG_MAP], "--strict-caveats", "--allow-caveat=kind-absent")
+    arguments = (base, [*base, CONFIG_MAP], "--allow-caveat=kind-absent")
     done, result = gate(*arguments, running=running, expect=expect)
 
     assert (done.code, open_codes(result) - {"kind-absent"}) == (2, {"base-not-deployed"})
@@ -72,7 +72,7 @@ def test_failure_that_the_cluster_lacks_is_uncertain(gate, running, base, expect
     ],
 )
 def test_older_snapshot_with_the_same_failure_passes(gate, running, base, expect):
-    assert gate(base, [*base, OTHER], "--strict-caveats", running=running, expect=expect)[0].code == 0
+    assert gate(base, [*base, OTHER], running=running, expect=expect)[0].code == 0
 
 
 def sealed(**annotations):
@@ -98,13 +98,13 @@ SECRET = m.manifest("v1", "Secret", "db", m.NAMESPACE)
 def test_secret_is_deleted_with_its_sealed_secret(gate, base, head, code):
     web = app("web")
     web["spec"]["template"]["spec"]["containers"][0]["envFrom"] = [{"secretRef": {"name": "db"}}]
-    done, result = gate([web, *base], [web, *head], "--strict-caveats", "--no-fixes", nodes=[*NODES, *SYSTEM])
+    done, result = gate([web, *base], [web, *head], "--no-fixes", nodes=[*NODES, *SYSTEM])
 
     assert (done.code, open_codes(result)) == (code, {"config-missing"} if code else set())
 
 
 def test_failing_workload_that_the_cluster_never_ran_gets_a_note(gate):
-    done, result = gate([STUCK], [STUCK, CONFIG_MAP], "--strict-caveats", "--allow-caveat=kind-absent", running=[])
+    done, result = gate([STUCK], [STUCK, CONFIG_MAP], "--allow-caveat=kind-absent", running=[])
 
     weights = {caveat["code"]: caveat["weight"] for caveat in result["simulation"]["cluster"]["caveats"]}
     assert (done.code, weights["base-not-deployed"]) == (0, "note")
@@ -121,6 +121,6 @@ def test_only_a_check_that_declares_it_is_excused(gate, monkeypatch, weight, cod
     def toys(_):
         yield check.finding("web is a toy", [WorkloadKey("Deployment", m.NAMESPACE, "web")])
 
-    done, _ = gate([app("web")], [app("web"), OTHER], "--strict-caveats", "--no-fixes")
+    done, _ = gate([app("web")], [app("web"), OTHER], "--no-fixes")
 
     assert done.code == (0 if declared else code)

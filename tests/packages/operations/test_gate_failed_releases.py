@@ -29,11 +29,11 @@ def installed(*objects, release="shop"):
 
 @pytest.fixture
 def verdict(gate):
-    """Return the exit code of a strict gate, and the ids of the blockers and unknowns that checks found."""
+    """Return the exit code of a gate, and the ids of the blockers and unknowns that checks found."""
 
     def run(base, head, running, existing=()):
         nodes = [*NODES, *SYSTEM, *(obj | {"metadata": obj["metadata"] | {"uid": "1"}} for obj in existing)]
-        done, result = gate(base, head, "--strict-caveats", "--no-fixes", running=running, nodes=nodes)
+        done, result = gate(base, head, "--no-fixes", running=running, nodes=nodes)
         caveats = result["simulation"]["cluster"]["caveats"]
         return done.code, {caveat["code"] for caveat in caveats if caveat["weight"] != "note"}
 

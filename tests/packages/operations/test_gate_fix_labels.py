@@ -51,11 +51,12 @@ def failed_revision(has_doubt):
         (failed_revision, "helm-history-unknown"),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_first_fix_names_the_doubt_that_it_leads_to(gate, build, code, has_doubt):
     base, head, running = build(has_doubt)
 
     def ask(*flags):
-        return gate(base, head, "--strict-caveats", *flags, running=running, nodes=NODES)
+        return gate(base, head, *flags, running=running, nodes=NODES)
 
     fix = ask()[1]["fixes"][0]
     Path("fix.json").write_text(json.dumps([change["entry"] for change in fix["changes"]]))

@@ -17,7 +17,7 @@ def write_output(name, objects, comment="# Source: shop/templates/all.yaml\n"):
 
 
 def gate(*flags, cluster=CLUSTER):
-    result = cli.ask_json("gate -f head.yaml --strict-caveats", cluster, (), *flags, exit_codes=cli.ANY_VERDICT)
+    result = cli.ask_json("gate -f head.yaml", cluster, (), *flags, exit_codes=cli.ANY_VERDICT)
     return result.exit_code, result.report["scenarios"][0]
 
 

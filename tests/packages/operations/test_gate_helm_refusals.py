@@ -33,7 +33,7 @@ def helm_version(request):
 def whatif(line, objects=()):
     """Return the exit code of the plugin on a snapshot, and the ids of the blockers and unknowns."""
     write_files(cluster=snapshot(objects))
-    line = f"gate --helm {line} -n shop -c cluster.json --strict-caveats --no-fixes --jobs 1 -o json"
+    line = f"gate --helm {line} -n shop -c cluster.json --no-fixes --jobs 1 -o json"
     result = cli.run(*line.split(), exit_codes=cli.ANY_VERDICT)
     return result.exit_code, {each["code"] for each in result.report["findings"] if each["weight"] != "note"}
 

@@ -39,9 +39,7 @@ def defaults(cpu):
 
 @pytest.fixture
 def change(gate):
-    return lambda base, head, running, *flags: gate(
-        base, head, "--no-fixes", "--strict-caveats", *flags, running=running, nodes=NODES
-    )
+    return lambda base, head, running, *flags: gate(base, head, "--no-fixes", *flags, running=running, nodes=NODES)
 
 
 @pytest.mark.parametrize(

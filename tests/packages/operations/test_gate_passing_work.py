@@ -43,7 +43,7 @@ def test_runs_do_not_pay_for_lasting_replicas(change, limit, later, is_running):
     done, result = change(base, [app("web", 9, 1000), *later], *limit, running=running)
     assert done.code == 1
     assert "shop/report" in premises(result)
-    assert change(base, [app("web", 7, 1000), *later], *limit, "--strict-caveats", running=running)[0].code == 0
+    assert change(base, [app("web", 7, 1000), *later], *limit, running=running)[0].code == 0
 
 
 @LIMITS
@@ -59,7 +59,7 @@ def test_short_job_takes_no_lasting_capacity(change, limit, flags):
     base = [app("web", 8, 1000)]
     head = [*base, migration(activeDeadlineSeconds=600)]
 
-    assert change(base, head, *limit, *(flags or ()), "--strict-caveats", with_base=flags is None)[0].code == 0
+    assert change(base, head, *limit, *(flags or ()), with_base=flags is None)[0].code == 0
 
 
 @LIMITS

@@ -142,10 +142,10 @@ def test_without_a_base_an_existing_failure_counts_and_is_labeled(gate):
 def test_blocker_of_the_base_is_excused_but_not_a_new_one(gate):
     homeless = m.workload("Deployment", "api", m.pod_spec(100), "nowhere")
     nodes = [*NODES, m.manifest("v1", "Namespace", "kube-system"), m.manifest("v1", "Namespace", "default")]
-    done, result = gate([homeless], [homeless, app("web")], "--strict-caveats", running=[], nodes=nodes)
+    done, result = gate([homeless], [homeless, app("web")], running=[], nodes=nodes)
 
     assert (done.code, [caveat["code"] for caveat in result["excusedCaveats"]]) == (0, ["namespace-missing"])
-    assert gate([], [homeless], "--strict-caveats", running=[], nodes=nodes)[0].code != 0
+    assert gate([], [homeless], running=[], nodes=nodes)[0].code != 0
 
 
 def test_invalid_template_fails_unless_the_base_has_it(gate):
@@ -166,7 +166,6 @@ def test_base_may_be_empty_or_invalid_but_not_missing(run, in_tmp_path):
         "-f",
         write("head.yaml", [app("web")]),
         "--kubernetes-version=1.37",
-        "--strict-caveats",
         "--base",
     ]
 
@@ -194,7 +193,7 @@ def custom(size):
     [([custom(1), CONFIG_MAP], 0), ([custom(2), CONFIG_MAP], 2), ([custom(1), CONFIG_MAP | {"data": {}}], 2)],
 )
 def test_custom_resource_is_unknown_only_if_it_or_what_it_names_changes(gate, head, code):
-    assert gate([custom(1), CONFIG_MAP], [*head, app("web")], "--strict-caveats")[0].code == code
+    assert gate([custom(1), CONFIG_MAP], [*head, app("web")])[0].code == code
 
 
 def test_scenario_names_its_base(run, in_tmp_path):
@@ -244,7 +243,7 @@ def test_impact_lists_only_what_changes(gate):
     ],
 )
 def test_lost_margins_are_reported_and_pass(gate, base, head, expected):
-    done, result = gate(base, head, "--strict-caveats")
+    done, result = gate(base, head)
 
     assert (done.code, margins(result)) == (0, expected)
 
@@ -385,7 +384,7 @@ def test_manifest_without_namespace_is_unknown_if_its_namesake_runs_elsewhere(
 ):
     deploy([app("web")])
     path = write("head.yaml", [m.workload("Deployment", name, m.pod_spec(500), None)])
-    done = run(command, "-c", "cluster.json", "-f", path, *flags, "--strict-caveats", "-o", "json")
+    done = run(command, "-c", "cluster.json", "-f", path, *flags, "-o", "json")
 
     assert ('"namespace-guessed"' in done.out, done.code) == (is_guessed, 2 * is_guessed)
 
@@ -399,7 +398,7 @@ def test_manifest_without_namespace_is_unknown_if_its_namesake_runs_elsewhere(
 )
 @pytest.mark.parametrize(("others", "replicas", "code"), [([], 3, 2), ([], 2, 0), ([STUCK], 2, 0)])
 def test_placement_is_uncertain_while_pods_of_its_workload_are_pending(gate, expect, others, replicas, code):
-    assert gate([], [app("api", replicas, 3000), *others], "--strict-caveats", expect=expect)[0].code == code
+    assert gate([], [app("api", replicas, 3000), *others], expect=expect)[0].code == code
 
 
 def test_pods_that_a_quota_refuses_anyway_lose_no_margin(gate):

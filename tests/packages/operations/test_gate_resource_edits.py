@@ -152,7 +152,7 @@ def restart(run, workload, owner, *others, is_cordoned=False):
             obj["spec"] = {"unschedulable": is_cordoned}
     Path("cluster.json").write_text(json.dumps(cluster))
     base, head = (write(f"{version}.yaml", [search("version", version)]) for version in "12")
-    flags = ("-c", "cluster.json", "--kubernetes-version=1.37", "--orders=1", "--strict-caveats", "--base", base)
+    flags = ("-c", "cluster.json", "--kubernetes-version=1.37", "--orders=1", "--base", base)
 
     assert run("gate", "-f", base, *flags).code == 0
     return run("gate", "-f", head, *flags).code
@@ -174,4 +174,4 @@ def test_new_resource_passes_only_if_its_kind_creates_no_pods(run, group, kind, 
     deploy([], [*NODES, *SYSTEM])
     head = write("head.yaml", [resource(f"{group}/v1", kind, "new", gatewayClassName="cilium")])
 
-    assert run("gate", "-f", head, "-c", "cluster.json", "--kubernetes-version=1.37", "--strict-caveats").code == code
+    assert run("gate", "-f", head, "-c", "cluster.json", "--kubernetes-version=1.37").code == code

@@ -101,7 +101,7 @@ def test_size_is_called_the_largest_only_if_the_next_fails(gate, monkeypatch, se
 
     def passes(replicas):
         resized = [*head[:-1], app("web", replicas, 200)]
-        return gate(base, resized, *WITH_FIXES, "--no-fixes", "--strict-caveats", nodes=NODES)[0].code == 0
+        return gate(base, resized, *WITH_FIXES, "--no-fixes", nodes=NODES)[0].code == 0
 
     replicas, is_called_largest = smaller_size(gate(base, head, *WITH_FIXES, nodes=NODES)[1])
 

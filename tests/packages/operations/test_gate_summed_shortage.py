@@ -11,7 +11,7 @@ from tests.support.pull_requests import app
 
 NODES = [m.node(f"a{number}", "a") for number in range(1, 6)]
 CPU = ResourceShortage(frozenset(), "cpu")
-SURVIVE = ("--survive", "nodes=1", "--fail-mode", "gone", "--no-fixes", "--strict-caveats", "--orders", "6")
+SURVIVE = ("--survive", "nodes=1", "--fail-mode", "gone", "--no-fixes", "--orders", "6")
 
 
 def cluster(web_replicas, large_count=1, **web):

@@ -26,7 +26,7 @@ def helm_release(name):
     return [secret, resource("helm.toolkit.fluxcd.io/v2", "HelmRelease", name, valuesFrom=values)]
 
 
-# Each returns documents, as data or as text, that stop a strict gate if they are new.
+# Each returns documents, as data or as text, that stop a gate if they are new.
 TROUBLES = {
     "gateway": lambda n: [resource("gateway.networking.k8s.io/v1", "Gateway", n, gatewayClassName="other")],
     "custom": lambda n: [resource("example.com/v1", "Widget", n, target={"name": "web"})],
@@ -79,7 +79,7 @@ HARMLESS = {
 @pytest.fixture
 def strict(run, in_tmp_path):
     deploy([app("web")], [*NODES, *SYSTEM])
-    flags = ("-c", "cluster.json", "--kubernetes-version=1.37", "--orders=1", "--strict-caveats", "--no-fixes")
+    flags = ("-c", "cluster.json", "--kubernetes-version=1.37", "--orders=1", "--no-fixes")
     return lambda *arguments: run("gate", *flags, *arguments)
 
 

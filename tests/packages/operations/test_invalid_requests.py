@@ -48,7 +48,7 @@ def test_unread_subdirectory_can_be_read_as_advised(run, command):
     write("release/more/big.yaml", [app("big", 1, 9000)])
     arguments = (*command.split(), "-f", "release", "-c", "cluster.json")
 
-    assert [run(*arguments, flag).code for flag in ("--strict-caveats", "-R")] == [2, 1]
+    assert [run(*arguments, *flags).code for flags in ([], ["-R"])] == [2, 1]
 
 
 @pytest.mark.parametrize(

@@ -35,14 +35,13 @@ def doubts(result):
 
 @pytest.fixture
 def change(gate):
-    return lambda base, head, *flags, **options: gate(
-        base, head, "--no-fixes", "--strict-caveats", *flags, nodes=NODES, **options
-    )
+    return lambda base, head, *flags, **options: gate(base, head, "--no-fixes", *flags, nodes=NODES, **options)
 
 
 @LIMITS
 @pytest.mark.parametrize(("sized", "name"), [(vault, "vault"), (agent, "agent"), (defaulted, "web")])
 @pytest.mark.parametrize("flags", [None, (), ("--only-new",)], ids=["base", "alone", "only new"])
+@pytest.mark.usefixtures("certain_answers")
 def test_growth_without_rollout_is_a_doubt_if_it_decides(change, limit, sized, name, flags):
     def ask(cpu):
         return change(sized(500), sized(cpu), *limit, *(flags or ()), with_base=flags is None)
@@ -53,23 +52,27 @@ def test_growth_without_rollout_is_a_doubt_if_it_decides(change, limit, sized, n
     assert ask(1000)[0].code == 0
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_gate_without_spare_capacity_is_not_concerned(change):
     assert change(vault(500), vault(2900))[0].code == 0
 
 
 @LIMITS
+@pytest.mark.usefixtures("certain_answers")
 def test_partition_keeps_the_size_of_the_pods_that_it_holds_back(change, limit):
     held = {"type": "RollingUpdate", "rollingUpdate": {"partition": 3}}
 
     assert change(vault(500, held), vault(2900, held), *limit)[0].code == 0
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_slow_pods_are_replaced_without_a_wait(change):
     slow = {"terminationGracePeriodSeconds": 7200}
 
     assert change(vault(2100, **slow), vault(2500, **slow), *UTILIZATION)[0].code == 0
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_replacement_without_a_node_is_no_saving(change):
     base = [*vault(500), app("web", 3, 2000)]
 
@@ -81,6 +84,7 @@ def test_replacement_without_a_node_is_no_saving(change):
 @pytest.mark.parametrize(
     ("web", "expected"), [(app("web", 1, 100, image="example.com/app:2"), 0), (app("web", 4, 100), 2)]
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_growth_that_was_waiting_counts_on_both_sides(change, web, expected):
     running = [*vault(500), app("web", 1, 100)]
 
@@ -89,6 +93,7 @@ def test_growth_that_was_waiting_counts_on_both_sides(change, web, expected):
     assert done.code == expected
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_waiting_growth_does_not_excuse_more_of_it(change):
     assert doubts(change(vault(2900), vault(3000), *UTILIZATION, running=vault(500))[1]) == [["vault"]]
     assert change(vault(3000), vault(2900), *UTILIZATION, running=vault(500))[0].code == 0

@@ -54,7 +54,7 @@ def test_every_reason_has_words_and_advice():
 @pytest.mark.parametrize("nodes", [[], [s.node("a1")]], ids=["no nodes", "nodes that look empty"])
 def test_recorded_rejection_is_a_firm_no(nodes):
     result = cli.ask_json(
-        "explain big --strict-caveats -n shop",
+        "explain big -n shop",
         namespace_snapshot([s.unschedulable("big", None, NO_CPU)], nodes),
         exit_codes=cli.ANY_VERDICT,
     )
@@ -84,14 +84,12 @@ def test_record_does_not_outlast_a_new_node(options, node_names):
 def test_pod_that_does_not_start_is_a_firm_no():
     deployment, replica_set = s.deployment("web")
     objects = [deployment, replica_set, s.pod("web-1", replica_set, waiting="ImagePullBackOff")]
-    result = cli.ask_json(
-        "explain deploy/web --strict-caveats -n shop", namespace_snapshot(objects), exit_codes=cli.ANY_VERDICT
-    )
+    result = cli.ask_json("explain deploy/web -n shop", namespace_snapshot(objects), exit_codes=cli.ANY_VERDICT)
     assert (result.exit_code, result.report["blocked"][0]["stage"]) == (1, "start")
 
 
-def test_healthy_namespace_passes_in_strict_mode():
-    result = cli.ask_json("explain --strict-caveats -n shop", namespace_snapshot(RUNNING), exit_codes=cli.ANY_VERDICT)
+def test_healthy_namespace_passes_for_certain():
+    result = cli.ask_json("explain -n shop", namespace_snapshot(RUNNING), exit_codes=cli.ANY_VERDICT)
     assert result.exit_code == 0
 
 

@@ -155,8 +155,8 @@ def test_caveat_lists_cluster_objects_added_or_replaced_by_manifest(run, verb, b
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_node_added_by_manifest_does_not_fail_strict_caveats(run, verb):
-    assert run(verb, *inputs([node("n9"), pod("web")]), "--strict-caveats").code == 0
+def test_node_added_by_manifest_does_not_make_it_uncertain(run, verb):
+    assert run(verb, *inputs([node("n9"), pod("web")])).code == 0
 
 
 @pytest.mark.parametrize("verb", VERBS)
@@ -166,7 +166,7 @@ def test_pod_with_node_name_gets_scheduler_bypass_caveat(run, verb):
     assert "The kubelet of n1 admits or rejects it" in text_of(result)
     assert reported in text_of(result)
     assert result.code == 0
-    assert run(verb, *inputs([pod("web", "n1")]), "--strict-caveats").code == 2
+    assert run(verb, *inputs([pod("web", "n1")])).code == 2
     assert caveats_of(run(verb, *inputs([pod("web", "n1")]), "-o", "json")) == ["node-name-set"]
 
 
@@ -204,7 +204,7 @@ def test_caveat_says_pod_group_is_ignored_without_feature_gate(run, verb, versio
     output = text_of(run(verb, *inputs(candidates), *options))
     for fact in told:
         assert fact in output
-    strict = run(verb, *inputs(candidates), "--strict-caveats", *options).code
+    strict = run(verb, *inputs(candidates), *options).code
     assert strict == (2 if code == "pod-groups-dropped" else 0)
     assert code in caveats_of(run(verb, *inputs(candidates), "-o", "json", *options))
     assert code not in caveats_of(run(verb, *inputs([pod("w-0")]), "-o", "json", *options))
@@ -330,7 +330,7 @@ NAMESPACE = plain("Namespace", "prod")
 def test_missing_namespace_is_reported_as_caveat(run, verb, candidates, cluster, missing):
     result = run(verb, *inputs(candidates, cluster))
     assert ('namespaces "shop" not found' in text_of(result)) == missing
-    assert run(verb, *inputs(candidates, cluster), "--strict-caveats").code == (2 if missing else 0)
+    assert run(verb, *inputs(candidates, cluster)).code == (2 if missing else 0)
 
 
 @pytest.mark.parametrize("verb", VERBS)
@@ -357,7 +357,7 @@ def test_object_in_unsupported_api_version_is_ignored_with_caveat(run, verb):
     claim = plain("ResourceClaim", "c", "resource.k8s.io/v1alpha3", spec={})
     result = run(verb, *inputs([claim, pod("web")]))
     assert "ignores 1 ResourceClaim in version resource.k8s.io/v1alpha3" in text_of(result)
-    assert run(verb, *inputs([claim, pod("web")]), "--strict-caveats").code == 2
+    assert run(verb, *inputs([claim, pod("web")])).code == 2
 
 
 @pytest.mark.parametrize("verb", VERBS)

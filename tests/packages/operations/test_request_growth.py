@@ -16,9 +16,7 @@ def singles(count_per_node):
 
 def overview(*objects):
     write("cluster.json", *nodes(), *objects)
-    return cli.run(
-        "capacity", "-c", "cluster.json", "--strict-caveats", "-o", "json", exit_codes=cli.ANY_VERDICT
-    ).report
+    return cli.run("capacity", "-c", "cluster.json", "-o", "json", exit_codes=cli.ANY_VERDICT).report
 
 
 @pytest.mark.parametrize(("count", "percent", "after_loss"), [(4, 100, 50), (6, 33, 0), (7, 14, None)])

@@ -61,15 +61,16 @@ def test_every_view_names_the_victim_of_two_workloads(command, flags):
     [lambda cpu: release(1, 1, 1, cpu=cpu), lambda cpu: [m.pod(name, m.pod_spec(cpu)) for name in "abc"]],
     ids=["deployments", "pods"],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_workloads_that_fit_only_alone_are_uncertain(command, build):
     tight = ask(command, build(3000))
 
     assert (tight.exit_code, tight.report["verdict"], counts(tight)) == (0, "unknown", (3, 1, 2))
     assert "1 of 3 pods" in tight.report["summary"]["headline"]
-    assert ask(command, build(3000), "--strict-caveats").exit_code == 2
-    assert ask(command, build(3000), "--strict-caveats", "--allow-caveat=replicas-do-not-fit").exit_code == 0
+    assert ask(command, build(3000)).exit_code == 2
+    assert ask(command, build(3000), "--allow-caveat=replicas-do-not-fit").exit_code == 0
 
-    healthy = ask(command, build(1000), "--strict-caveats")
+    healthy = ask(command, build(1000))
     assert (healthy.exit_code, healthy.report["verdict"], counts(healthy)) == (0, "yes", (3, 3, 0))
 
 

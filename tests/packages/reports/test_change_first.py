@@ -39,10 +39,11 @@ def test_failing_release_precedes_a_pod_that_was_already_pending(command, name):
     assert name not in text
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_pod_that_was_already_pending_does_not_hide_the_victims_of_a_release():
     release = [m.deployment("web", 1, m.pod_spec(3000, priorityClassName="high"))]
 
-    result = cli.ask("simulate --no-fixes --strict-caveats", [*CLUSTER, abandoned("old"), m.pdb("x")], release)
+    result = cli.ask("simulate --no-fixes", [*CLUSTER, abandoned("old"), m.pdb("x")], release)
 
     assert result.exit_code == 1
     assert result.text.startswith("✗ 1 pod of the manifests would be scheduled after preempting 1 pod")

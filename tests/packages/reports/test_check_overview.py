@@ -101,10 +101,11 @@ def test_outage_after_a_zone_loss_is_diagnosed_at_any_limit(tmp_path, monkeypatc
     assert checked(tmp_path, *cluster).failing == [expected]
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_pass_names_what_stays_down_by_design_and_keeps_its_pools():
     databases = (running(m.stateful_set(name, 1, m.pod_spec(100), zonal=True), "a1") for name in ("pg", "redis"))
     write("cluster.json", *nodes(), *(obj for objects in databases for obj in objects))
-    text = screen("--fail-mode", "gone", "--allow-caveat", "kind-absent", "--strict-caveats")
+    text = screen("--fail-mode", "gone", "--allow-caveat", "kind-absent")
 
     assert text.startswith("!")
     assert text.index("shop/pg, shop/redis") < text.index("AFTER A NODE LOSS")

@@ -75,12 +75,13 @@ def test_plan_has_one_cause_and_the_zone_of_its_nodes(run, zones, zone):
         ({"schedulerName": "default-scheduler"}, ["a1", "b1"], set()),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_check_is_uncertain_about_workloads_that_it_cannot_evaluate(run, pod, node_names, codes):
     cluster = [*app("web", *node_names, pod=pod), *app("healthy", "a1", "b1")]
-    result = run("check --strict-caveats", cluster)
+    result = run("check", cluster)
     assert (open_codes(result.report), result.exit_code) == (codes, 2 if codes else 0)
-    assert run("check --strict-caveats -l app=healthy", cluster).exit_code == 0
-    assert all(run(f"check --strict-caveats --allow-caveat {code}", cluster).exit_code == 0 for code in codes)
+    assert run("check -l app=healthy", cluster).exit_code == 0
+    assert all(run(f"check --allow-caveat {code}", cluster).exit_code == 0 for code in codes)
 
 
 @pytest.mark.parametrize("command", ["simulate -f", "gate -f", "gate g.json -f", "explain", "preempt", "sweep w.json"])

@@ -191,15 +191,13 @@ def test_each_pool_has_a_growth_figure_or_none_does(cpu, figures):
     assert re.findall(r"cpu \((.\d+%)\)", cli.ask("capacity", cluster).stdout) == figures
 
 
-def test_estimate_of_growth_stands_in_for_its_doubt_outside_strict_mode():
-    cluster = [*s.BASE, *app("web", "a1")]
-    screen = cli.ask("plan --grow 100% -j1", cluster).stdout
-    assert ("is estimated" in screen, "Uncertain" in screen) == (True, False)
-    assert "replicas-not-applied" in cli.ask("plan --grow 100% -j1 --strict-caveats", cluster, exit_codes=(2,)).stdout
+def test_uncertain_growth_keeps_its_estimate():
+    result = cli.ask("plan --grow 100% -j1", [*s.BASE, *app("web", "a1")], exit_codes=(2,))
+    assert ("is estimated" in result.text, "replicas-not-applied" in result.text) == (True, True)
 
 
-def test_new_workload_on_one_node_loses_a_margin_and_passes_in_strict_mode():
+def test_new_workload_on_one_node_loses_a_margin_and_passes_for_certain():
     release = [m.deployment("api", 1, m.pod_spec(100, nodeSelector={m.HOSTNAME: "a1"}))]
     cluster = [*s.BASE, m.node("a9"), *app("web", "a1")]
-    report = cli.ask_json("gate --strict-caveats", cluster, release, exit_codes=(0,)).report
+    report = cli.ask_json("gate", cluster, release, exit_codes=(0,)).report
     assert [margin["kind"] for margin in report["scenarios"][0]["impact"]["lostMargins"]] == ["node"]

@@ -14,7 +14,6 @@ from tests.support.releases import (
     OLD,
     RUNNING,
     SIMULATE,
-    STRICT,
     VOLUMES,
     WITH_DISK,
     annotated,
@@ -30,29 +29,32 @@ from tests.support.releases import (
     with_spec,
 )
 
-GATE = "gate -c cluster.json -f chart.json --base base.json --strict-caveats"
+GATE = "gate -c cluster.json -f chart.json --base base.json"
 OPTIONS = f"{ARGO}sync-options"
 
 
 @pytest.mark.parametrize(("name", "expected"), [("seed", 0), ("data", 0), ("backup", 1)])
+@pytest.mark.usefixtures("certain_answers")
 def test_hooks_of_equal_weight_run_by_name_and_then_by_kind(ask, name, expected):
     chart = [
         helm_hook("pre-install", name=name, volumes=VOLUMES),
         annotated(CLAIM, {"helm.sh/hook": "pre-install"}),
         web(),
     ]
-    assert ask(STRICT, cluster=WITH_DISK, chart=chart)[0] == expected
+    assert ask(SIMULATE, cluster=WITH_DISK, chart=chart)[0] == expected
 
 
 @pytest.mark.parametrize(("policy", "expected"), [("before-hook-creation", 0), ("hook-succeeded", 1)])
+@pytest.mark.usefixtures("certain_answers")
 def test_helm_deletes_a_succeeded_hook_when_its_phase_ends(ask, policy, expected):
     claim = annotated(CLAIM, {"helm.sh/hook": "pre-install", "helm.sh/hook-delete-policy": policy})
-    assert ask(STRICT, cluster=WITH_DISK, chart=[claim, deployment("db", 1, volumes=VOLUMES)])[0] == expected
+    assert ask(SIMULATE, cluster=WITH_DISK, chart=[claim, deployment("db", 1, volumes=VOLUMES)])[0] == expected
 
 
 @pytest.mark.parametrize(("events", "expected"), [("pre-install,test", 1), ("pre-install,crd-install", 0)])
+@pytest.mark.usefixtures("certain_answers")
 def test_helm_skips_a_hook_with_an_invalid_event(ask, events, expected):
-    assert ask(STRICT, cluster=CLUSTER, chart=[web(), helm_hook(events, "9")])[0] == expected
+    assert ask(SIMULATE, cluster=CLUSTER, chart=[web(), helm_hook(events, "9")])[0] == expected
 
 
 @pytest.mark.parametrize(("release", "expected"), [("shop", 0), ("other", 1)])
@@ -70,15 +72,17 @@ def test_changed_hook_is_rejected_unless_its_previous_run_is_deleted(ask, policy
 
 @pytest.mark.parametrize("idle", [with_spec(job("1"), suspend=True), with_spec(deployment("a", 1), paused=True)])
 @pytest.mark.parametrize(("number", "expected"), [(-1, ["wave-deadlock"]), (0, []), (1, [])])
+@pytest.mark.usefixtures("certain_answers")
 def test_suspended_object_holds_back_later_waves(ask, idle, number, expected):
-    code, report = ask(STRICT, cluster=CLUSTER, chart=[web(1), wave(idle, number)])
+    code, report = ask(SIMULATE, cluster=CLUSTER, chart=[web(1), wave(idle, number)])
     assert (code, caveats(report)) == (len(expected), expected)
 
 
 @pytest.mark.parametrize(("condition", "expected"), [("Complete", 0), ("Failed", 1)])
+@pytest.mark.usefixtures("certain_answers")
 def test_failed_job_holds_back_later_waves(ask, condition, expected):
     live = job("1") | {"status": {"conditions": [{"type": condition, "status": "True"}]}}
-    assert ask(STRICT, cluster=[*CLUSTER, live], chart=[job("1"), wave(web(), 1)])[0] == expected
+    assert ask(SIMULATE, cluster=[*CLUSTER, live], chart=[job("1"), wave(web(), 1)])[0] == expected
 
 
 def test_suspended_hook_never_ends(ask):
@@ -125,19 +129,20 @@ def test_flux_skips_an_object_for_its_live_metadata(ask, mark, option, value, ex
         (annotated, {OPTIONS: "Delete=confirm"}, 0),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_prune_options_are_read_from_the_live_object(ask, mark, entries, expected):
     assert ask(GATE, cluster=with_live(OLD, mark, entries), chart=[web()], base=[deployment("old", 3)])[0] == expected
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_pruning_that_needs_a_confirmation_is_unknown(ask):
     cluster = with_live(OLD, annotated, {OPTIONS: "Prune=confirm"})
-    report = ask(GATE.removesuffix(" --strict-caveats"), cluster=cluster, chart=[web()], base=[deployment("old", 3)])[
-        1
-    ]
+    report = ask(GATE, cluster=cluster, chart=[web()], base=[deployment("old", 3)])[1]
     assert [finding["code"] for finding in report["findings"]] == ["prune-unconfirmed"]
 
 
 @pytest.mark.parametrize(("priority", "expected"), [(0, 0), (100, 1)])
+@pytest.mark.usefixtures("certain_answers")
 def test_new_pod_may_preempt_before_pruned_pods_are_gone(ask, priority, expected):
     priority_class = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "own"}}
     old = pod("old", "n1", cpu="2", priority=100)
@@ -162,10 +167,11 @@ def kustomization(name, *dependencies, **spec):
         ({"healthChecks": "text", "wait": "text"}, 0),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_dependency_that_flux_waits_for_cannot_use_what_its_dependent_frees(ask, spec, expected):
     bundles = [kustomization("infra", **spec), kustomization("apps", "infra", "absent")]
     chart = [*bundles, member(deployment("api", 2), "infra"), member(web(1), "apps")]
-    assert ask(STRICT, cluster=RUNNING, chart=chart)[0] == expected
+    assert ask(SIMULATE, cluster=RUNNING, chart=chart)[0] == expected
 
 
 def test_directories_assign_objects_and_a_patch_keeps_their_order(ask, tmp_path):
@@ -186,10 +192,11 @@ def test_directories_assign_objects_and_a_patch_keeps_their_order(ask, tmp_path)
 
 
 @pytest.mark.parametrize(("claim_owner", "user_owner", "expected"), [("b", "b", 0), ("a", "b", 1), ("b", "a", 1)])
+@pytest.mark.usefixtures("certain_answers")
 def test_pvc_and_its_first_pod_need_the_same_kustomization(ask, claim_owner, user_owner, expected):
     chart = [kustomization("a", wait=True), kustomization("b", "a"), member(web(1), "a"), member(job("1"), "b")]
     chart += [member(CLAIM, claim_owner), member(deployment("db", 1, volumes=VOLUMES), user_owner)]
-    assert ask(STRICT, cluster=WITH_DISK, chart=chart)[0] == expected
+    assert ask(SIMULATE, cluster=WITH_DISK, chart=chart)[0] == expected
 
 
 def test_cycle_of_dependencies_is_ignored(ask):
@@ -198,12 +205,14 @@ def test_cycle_of_dependencies_is_ignored(ask):
 
 
 @pytest.mark.parametrize(("force", "expected"), [(True, 0), (False, 1)])
+@pytest.mark.usefixtures("certain_answers")
 def test_kustomization_forces_its_objects(ask, force, expected):
     chart = [kustomization("apps", force=force), member(job("2"), "apps")]
-    assert ask(STRICT, cluster=[*CLUSTER, job("1") | COMPLETE], chart=chart)[0] == expected
+    assert ask(SIMULATE, cluster=[*CLUSTER, job("1") | COMPLETE], chart=chart)[0] == expected
 
 
 @pytest.mark.parametrize(("prune", "expected"), [(True, 0), (False, 1)])
+@pytest.mark.usefixtures("certain_answers")
 def test_kustomization_may_not_prune(ask, prune, expected):
     chart, base = ([kustomization("apps", prune=prune), member(obj, "apps")] for obj in (web(), deployment("old", 3)))
     assert ask(GATE, cluster=OLD, chart=chart, base=base)[0] == expected

@@ -46,9 +46,10 @@ def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expecte
 
 @pytest.mark.parametrize("events", ["Skip", "SyncFail", "PostDelete", "PreDelete", "presync"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate -f"])
+@pytest.mark.usefixtures("certain_answers")
 def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):
     chart = [web(), argo_hook(events, "9")]
-    assert ask(f"{command} chart.json -c cluster.json --strict-caveats", cluster=CLUSTER, chart=chart)[0] == 0
+    assert ask(f"{command} chart.json -c cluster.json", cluster=CLUSTER, chart=chart)[0] == 0
 
 
 @pytest.mark.parametrize(("marker", "expected"), [(f"{ARGO}tracking-id", 1), ("meta.helm.sh/release-name", 0)])

@@ -70,8 +70,9 @@ def assumed_paths(report):
         ([node(), VOLUME, claim("Bound", volumeName="disk")], USES_CLAIM, "yes", "/status/phase"),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_omitted_field_is_supplied_and_reported(command, cluster, spec, verdict, path):
-    report = report_from_yaml(f"{command} --strict-caveats --no-fixes", cluster, new_pod(**spec))
+    report = report_from_yaml(f"{command} --no-fixes", cluster, new_pod(**spec))
     assert (report["verdict"], path in assumed_paths(report)) == (verdict, True)
 
 

@@ -9,13 +9,14 @@ from tests.support.releases import CLUSTER, RUNNING, SIMULATE, as_pod, helm_hook
 
 @pytest.mark.parametrize("events", ["test", "test-success", "pre-delete, post-delete", "pre-rollback", "pre-upgrade"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate gate.json -f"])
+@pytest.mark.usefixtures("certain_answers")
 def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
     files = {
         "cluster": CLUSTER,
         "chart": [web(), helm_hook(events, "9")],
         "gate": scenario({"schedulable": "manifests"}),
     }
-    assert ask(f"{command} chart.json -c cluster.json --strict-caveats", **files)[0] == 0
+    assert ask(f"{command} chart.json -c cluster.json", **files)[0] == 0
 
 
 @pytest.mark.parametrize("options", ["", "--effects immediate", "--single-pass", "--detail", "--timeline"])

@@ -383,12 +383,12 @@ def test_invalid_custom_resource_error_names_the_field(run, simulated, tmp_path,
         pytest.param("example.com/v1", "Anything", True, id="unknown"),
     ],
 )
-def test_only_kinds_that_may_create_pods_fail_strict_caveats(run, simulated, api_version, kind, counts):
+def test_only_kinds_that_may_create_pods_make_it_uncertain(run, simulated, api_version, kind, counts):
     report = simulated(
         custom(api_version, kind),
         {**RUNNING_POD, "metadata": {"name": "waiting"}, "spec": template()["spec"]},
     )
-    code = run("simulate", "release.yaml", "-c", "cluster.yaml", "--strict-caveats").code
+    code = run("simulate", "release.yaml", "-c", "cluster.yaml").code
 
     assert ("kinds-not-evaluated" in caveats(report)) is counts
     assert code == (2 if counts else 0)

@@ -461,7 +461,7 @@ def remote(**fields):
 
 
 def objection_code(name, resource):
-    """Return the exit code of a strict gate, which only an objection to the edit may raise."""
+    """Return the exit code of a gate, which only an objection to the edit may raise."""
     old, objects = RESOURCES[name]
     result = gate([*nodes("13Gi", 3), *objects], [resource], "--no-fixes", "--base", "base.json", base=[old])
     assert ("custom-edit" in {finding["code"] for finding in result.report["findings"]}) == bool(result.exit_code)

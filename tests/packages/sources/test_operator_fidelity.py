@@ -12,7 +12,7 @@ ES = "elasticsearch.k8s.elastic.co"
 
 
 def gate(*release, cluster=CLUSTER):
-    return cli.ask("gate --strict-caveats --no-fixes", cluster, release, exit_codes=cli.ANY_VERDICT).exit_code
+    return cli.ask("gate --no-fixes", cluster, release, exit_codes=cli.ANY_VERDICT).exit_code
 
 
 def strimzi(kind, version="v1beta2", labels=None, **spec):
@@ -88,10 +88,11 @@ def test_any_template_of_a_v1beta2_pool_may_hide_that_of_its_kafka(version, temp
     assert gate(pool(version, template=template), kafka) == code
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_obsolete_fields_of_a_kafka_add_nothing():
     old = {"tlsSidecar": {"resources": {"requests": {"cpu": "1"}}}}
     kafka = strimzi("Kafka", kafka={"replicas": 3}, cruiseControl=old, entityOperator=old | {"userOperator": {}})
-    assert totals(cli.ask_json("simulate --strict-caveats", CLUSTER, [pool(), kafka]).report) == (3, 0, 0)
+    assert totals(cli.ask_json("simulate", CLUSTER, [pool(), kafka]).report) == (3, 0, 0)
 
 
 @pytest.mark.parametrize("role", ["master", "data_hot", "data_frozen", "ml"])

@@ -31,7 +31,7 @@ def row_file(*rows, **kind):
 def gate(spec, *rows, **kind):
     cluster = [m.node("a1"), *app("web", "a1")]
     release = [custom("example.com", "Fleet", **spec)]
-    return Case("gate --strict-caveats --pod-templates rows.json", cluster, release, rows=row_file(*rows, **kind))
+    return Case("gate --pod-templates rows.json", cluster, release, rows=row_file(*rows, **kind))
 
 
 EMPTY = {

@@ -93,7 +93,7 @@ def test_general_path_gives_the_same_report(command, cluster, general_path, seed
 )
 def test_check_names_the_events_that_are_too_large_to_repeat(max_pods, options, events, monkeypatch):
     monkeypatch.setattr(cuts, "_MAX_CYCLES_OF_CHEAP_TRIAL", max_pods)
-    report = Case(f"check --strict-caveats {options}", [*POOL, *app("web", *NODES)]).run().report
+    report = Case(f"check {options}", [*POOL, *app("web", *NODES)]).run().report
     assert (report["verdict"], report["fewerOrders"]) == ("yes", events)
 
 

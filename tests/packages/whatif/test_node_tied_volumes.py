@@ -57,8 +57,9 @@ SURVIVE = ("gate", "--survive", "nodes=1", "--fail-mode", "gone")
         (LOCAL_PATH, [volume()], 0),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_evidence_for_a_tie(ask, provisioner, volumes, code, mode):
-    assert ask([storage_class(provisioner, mode), *volumes], *SURVIVE, "--strict-caveats") == code
+    assert ask([storage_class(provisioner, mode), *volumes], *SURVIVE) == code
 
 
 @pytest.mark.parametrize(("provisioner", "code"), [(LOCAL_PATH, 1), (UNKNOWN, 0)])
@@ -66,6 +67,7 @@ def test_tied_volume_stops_a_drain(ask, provisioner, code):
     assert ask([storage_class(provisioner)], "drain", "a1") == code
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_tied_volume_is_no_obstacle_without_a_loss_or_if_pinned_pods_are_left_out(ask):
-    assert ask([storage_class(LOCAL_PATH)], "gate", "--strict-caveats") == 0
-    assert ask([storage_class(LOCAL_PATH)], *SURVIVE, "--except-pinned", "--strict-caveats") == 0
+    assert ask([storage_class(LOCAL_PATH)], "gate") == 0
+    assert ask([storage_class(LOCAL_PATH)], *SURVIVE, "--except-pinned") == 0

@@ -1,4 +1,4 @@
-"""A result that depends on a race is an unknown, and each such input has a twin that passes in strict mode."""
+"""A result that depends on a race is an unknown, and each such input has a twin that passes for certain."""
 
 import pytest
 
@@ -12,7 +12,7 @@ LARGE = m.deployment("large", 1, m.pod_spec(3500))
 UNEVEN = [m.node("big", cpu=4000), m.node("little", cpu=1500)]
 """The small pod prefers the big node, and then leaves too little for the large pod."""
 ROOMY = [m.node("big", cpu=8000), m.node("little", cpu=1500)]
-STRICT = "--strict-caveats --allow-caveat no-pods --kubernetes-version 1.36"
+OPTIONS = "--allow-caveat no-pods --kubernetes-version 1.36"
 
 
 def finding(report, code):
@@ -20,13 +20,14 @@ def finding(report, code):
     return match
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_release_that_fits_in_one_order_is_unknown_and_its_fix_holds(ask):
     _, report = ask("simulate -c c.json -f m.json", c=UNEVEN, m=[LARGE, SMALL])
     unknown = finding(report, "order-dependent")
     assert report["verdict"] == "unknown"
     assert [item["name"] for item in unknown["objects"]] == ["large"]
     assert "Add 1 node to pool general" in unknown["nextStep"]
-    assert ask(f"simulate -c c.json -f m.json --add-node like=big {STRICT}")[0] == 0
+    assert ask(f"simulate -c c.json -f m.json --add-node like=big {OPTIONS}")[0] == 0
 
 
 def test_order_of_the_manifests_does_not_change_the_finding(ask):
@@ -34,8 +35,9 @@ def test_order_of_the_manifests_does_not_change_the_finding(ask):
     assert (report["verdict"], unknown_codes(report)) == ("no", {"order-dependent"})
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_release_that_fits_in_every_order_passes(ask):
-    assert ask(f"simulate -c c.json -f m.json {STRICT}", c=ROOMY, m=[SMALL, LARGE])[0] == 0
+    assert ask(f"simulate -c c.json -f m.json {OPTIONS}", c=ROOMY, m=[SMALL, LARGE])[0] == 0
 
 
 def test_release_that_fits_in_no_order_is_a_plain_no(ask):
@@ -43,8 +45,9 @@ def test_release_that_fits_in_no_order_is_a_plain_no(ask):
     assert (report["verdict"], unknown_codes(report)) == ("no", set())
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_orders_sets_the_count_and_results_are_deterministic(ask):
-    assert ask(f"simulate -c c.json -f m.json --orders 1 {STRICT}", c=UNEVEN, m=[LARGE, SMALL])[0] == 0
+    assert ask(f"simulate -c c.json -f m.json --orders 1 {OPTIONS}", c=UNEVEN, m=[LARGE, SMALL])[0] == 0
     reports = [ask("simulate -c c.json -f m.json --orders 25")[1] for _ in range(2)]
     assert reports[0] == reports[1]
     assert " of 25 simulated runs" in finding(reports[0], "order-dependent")["message"]

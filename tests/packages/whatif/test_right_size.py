@@ -234,9 +234,10 @@ def test_requests_that_keep_every_spare_node_are_not_offered():
 
 
 @pytest.mark.parametrize(("cpu", "blocked"), [("5", ["other"]), ("600m", [])])
+@pytest.mark.usefixtures("certain_answers")
 def test_count_fails_if_the_rollout_of_another_workload_is_stuck(cpu, blocked):
     objects = [*app("web", "a1"), *app("other", "b1"), vpa("other", cpu)]
-    result = case("capacity shop/deploy/web --strict-caveats", objects).run()
+    result = case("capacity shop/deploy/web", objects).run()
 
     assert [entry["workload"]["name"] for entry in result.report["blocked"]] == blocked
     assert result.exit_code == bool(blocked)

@@ -27,7 +27,7 @@ def singles(names, node="lost", cpu=1000, pod=None):
 def checked(room, *objects, options="", **files):
     nodes = [m.node("lost", cpu=16000), m.node("left", cpu=room)]
     cluster = [*nodes, m.priority_class("high", 10), m.priority_class("low", -1), *objects]
-    return Case(f"check --orders 1 --strict-caveats {options}", cluster, **files).run("--no-fixes")
+    return Case(f"check --orders 1 {options}", cluster, **files).run("--no-fixes")
 
 
 def victims(result, effect="down"):

@@ -22,7 +22,7 @@ def _in_empty_directory(tmp_path, monkeypatch):
 
 
 def verdict(command, cluster, release=()):
-    options = "--strict-caveats --allow-caveat kind-absent --kubernetes-version 1.34"
+    options = "--allow-caveat kind-absent --kubernetes-version 1.34"
     return Case(f"{command} {options}", [*NODES, *BYSTANDER, *cluster], release).report()["verdict"]
 
 

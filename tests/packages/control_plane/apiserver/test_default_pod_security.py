@@ -80,8 +80,9 @@ HEALTHY = {
 
 
 @pytest.mark.parametrize(("objects", "release"), HEALTHY.values(), ids=HEALTHY)
+@pytest.mark.usefixtures("certain_answers")
 def test_healthy_twin_passes(objects, release):
-    assert outcome(objects, release, "--strict-caveats") == PASS
+    assert outcome(objects, release) == PASS
 
 
 STALLED = s.observed(m.workload("DaemonSet", "agent", PRIVILEGED), OLD, desiredNumberScheduled=3)

@@ -98,7 +98,7 @@ def test_omitted_node_affinity_is_removed_only_if_kubectl_applied_it(was_applied
 def test_new_local_volume_needs_node_affinity(fields, exit_code):
     release = [volume(csi=None, local={"path": "/data"}, **fields)]
 
-    assert cli.ask("gate --no-fixes --strict-caveats", BASE, release).exit_code == exit_code
+    assert cli.ask("gate --no-fixes", BASE, release).exit_code == exit_code
 
 
 def workload(kind, cpu=100, **fields):
@@ -130,10 +130,11 @@ each_kind = pytest.mark.parametrize("kind", ["Deployment", "DaemonSet", "CronJob
         pytest.param("absent", {"serviceAccountName": "", "serviceAccount": ""}, 0, id="both cleared"),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_omitted_service_account_returns_from_its_alias(kind, live_account, fields, exit_code):
     release = [workload(kind, cpu=200, **fields)]
 
-    result = cli.ask("gate --no-fixes --strict-caveats", cluster_using(kind, live_account), release)
+    result = cli.ask("gate --no-fixes", cluster_using(kind, live_account), release)
 
     assert result.exit_code == exit_code
 
@@ -150,6 +151,7 @@ def test_omitted_service_account_returns_from_its_alias(kind, live_account, fiel
         pytest.param("present", {"serviceAccountName": None, "serviceAccount": "absent"}, 1, id="new alias"),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_service_account_that_a_patch_removes_returns_from_its_alias(kind, option, live_account, fields, exit_code):
     patch = {"metadata": {"labels": {"version": "2"}}, "spec": fields}
     for name in reversed(template_path(kind)):
@@ -158,7 +160,7 @@ def test_service_account_that_a_patch_removes_returns_from_its_alias(kind, optio
     live = workload(kind)
     patch |= {name: live[name] for name in ("apiVersion", "kind", "metadata")}
 
-    result = cli.ask(f"simulate --no-fixes --strict-caveats {option} patch.json", cluster, patch=patch)
+    result = cli.ask(f"simulate --no-fixes {option} patch.json", cluster, patch=patch)
 
     assert result.exit_code == exit_code
 

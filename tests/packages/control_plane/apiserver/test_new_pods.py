@@ -77,7 +77,7 @@ def test_refusal_is_a_no_unless_it_is_accepted(command, rule):
     fields, refusing, healthy = RULES[rule]
     cluster = [*NODES, *app("web", "a1", pod=fields)]
     command = command.format(cluster[-1]["metadata"]["name"])
-    strict = f"{command} --strict-caveats --allow-caveat kind-absent --kubernetes-version 1.34"
+    strict = f"{command} --allow-caveat kind-absent --kubernetes-version 1.34"
     report = Case(command, [*cluster, *refusing]).report()
     assert (report["verdict"], rule in blockers(report), report.get("sets", 0)) == ("no", True, 0)
     assert Case(f"{strict} --allow-caveat {rule}", [*cluster, *refusing]).report()["verdict"] == "yes"
@@ -202,7 +202,7 @@ def test_cron_job_that_a_list_has_reduced_is_not_taken_to_lack_its_security_cont
 def test_restart_needs_a_replica_set_however_much_capacity_is_free(node_count, expression, verdict):
     nodes = [m.node(f"n{index}", "abc"[index % 3]) for index in range(node_count)]
     cluster = [*nodes, *app("web", "n0", "n1", "n2"), *policy("frozen", ["replicasets"], expression)]
-    command = "check --fail-on degraded --strict-caveats --allow-caveat kind-absent --kubernetes-version 1.34"
+    command = "check --fail-on degraded --allow-caveat kind-absent --kubernetes-version 1.34"
     assert Case(command, cluster).report()["verdict"] == verdict
 
 
@@ -219,5 +219,5 @@ def test_restart_needs_a_replica_set_however_much_capacity_is_free(node_count, e
 )
 def test_capacity_stops_at_the_replica_count_that_no_request_can_exceed(resources, expression, expected):
     cluster = [*NODES, *app("web", "a1"), *policy("replicas", resources, expression)]
-    report = Case("capacity deploy/web -n shop --strict-caveats --kubernetes-version 1.34", cluster).report()
+    report = Case("capacity deploy/web -n shop --kubernetes-version 1.34", cluster).report()
     assert (report["verdict"], report["sets"]) == expected

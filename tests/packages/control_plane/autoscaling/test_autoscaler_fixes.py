@@ -188,13 +188,14 @@ def test_described_node_group_is_simulated_despite_a_refusal(ask, labels, is_ref
         ({"ephemeral-storage": "3Ti"}, 0, False),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_undeclared_storage_is_not_blamed_on_the_instance_type(ask, declared, code, needs_tag):
     spec = m.pod_spec(100, nodeSelector={"team": "batch"})
     spec["containers"][0]["resources"]["requests"]["ephemeral-storage"] = "2Ti"
     template = {"allocatable": {"cpu": "4", "memory": "8Gi"} | declared, "labels": {"team": "batch"}}
     group = {"name": "batch", "minSize": 0, "maxSize": 2, "template": template}
     exit_code, report = ask(
-        "simulate -c cluster.json --autoscale --node-groups groups.json --strict-caveats --kubernetes-version 1.34",
+        "simulate -c cluster.json --autoscale --node-groups groups.json --kubernetes-version 1.34",
         cluster=[s.node("a1"), s.pod("waiting", on="", age=1, spec=spec)],
         groups={"apiVersion": "kschedctl.dev/v1alpha1", "kind": "NodeGroups", "groups": [group]},
     )

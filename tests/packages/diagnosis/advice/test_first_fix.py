@@ -59,10 +59,11 @@ def test_empty_nodes_come_before_new_ones_unless_they_are_reserved(ask, command,
     assert kinds(fixes(ask, command, cluster, web)[0]) == [kind]
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_nodes_that_are_set_up_need_no_fix(ask):
     cluster = [node("a1", "a"), node("b1", "b"), filler("a1"), filler("b1"), node("x", "a"), node("y", "b")]
     web = m.deployment("web", 4, m.pod_spec(1500, **m.zone_spread("web")))
-    assert ask("gate -f r.json -c c.json --strict-caveats", c=cluster, r=[web])[0] == 0
+    assert ask("gate -f r.json -c c.json", c=cluster, r=[web])[0] == 0
 
 
 @pytest.mark.parametrize("command", ["simulate", "gate"])

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
 IMMEDIATE = m.storage_class() | {"volumeBindingMode": "Immediate"}
 CLAIM = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
 OTHER_CLAIM = CLAIM | {"spec": m.CLAIM_SPEC | {"accessModes": ["ReadWriteOncePod"]}}
-STRICT = "--strict-caveats --allow-caveat kind-absent"
+OPTIONS = "--allow-caveat kind-absent"
 DB = m.stateful_set("db", 1, s.SPEC, podManagementPolicy="OrderedReady")
 
 
@@ -39,6 +39,7 @@ def halted_rollout():
     return [web, new, old, *pods, limit_range(defaultRequest={"cpu": "100m"}), m.quota({"requests.cpu": "400m"})]
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_explain_asks_for_the_quota_that_completes_a_rollout():
     cluster = halted_rollout()
     report = run_with_fix("explain -A -o json", cluster).report
@@ -47,7 +48,7 @@ def test_explain_asks_for_the_quota_that_completes_a_rollout():
     (change,) = question_fixes(item)[0]["steps"]
     assert '"requests.cpu":"700m"' in change["commands"][0]
     assert "agent" in shortfall["remark"]
-    assert run_with_fix("simulate --strict-caveats", cluster, [m.quota({"requests.cpu": "700m"})]).passed
+    assert run_with_fix("simulate", cluster, [m.quota({"requests.cpu": "700m"})]).passed
     (rollout,) = run_with_fix("simulate -o json", cluster, [m.quota({"requests.cpu": "600m"})]).report["rollouts"]
     assert (rollout["updated"], rollout["old"]) == (2, 1)
 
@@ -63,11 +64,12 @@ def test_explain_asks_for_the_quota_that_completes_a_rollout():
         ([s.job("j")], s.job("j", spec=m.pod_spec(100, image="other"))),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_rejection_says_how_to_simulate_a_replacement(command, live, manifest):
     release = [manifest, m.pod("app", s.SPEC)]
     assert not run_with_fix(command, live, release).passed
     flag = re.search(r"--delete \S+\w", text(command, live, release))[0]
-    assert run_with_fix(f"{command} {flag} {STRICT}", [*live, s.pod("other")], release).passed
+    assert run_with_fix(f"{command} {flag} {OPTIONS}", [*live, s.pod("other")], release).passed
 
 
 def test_pvc_in_use_is_recreated_only_after_its_pod_stops():
@@ -89,10 +91,11 @@ KINDS = {
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("cpu", "fits"), [(200, True), (900_000, False)])
+@pytest.mark.usefixtures("certain_answers")
 def test_object_that_is_deleted_and_applied_is_created_again(command, kind, cpu, fits):
     cluster = [KINDS[kind](s.SPEC), s.pod("other")]
     release = [KINDS[kind](m.pod_spec(cpu))]
-    result = run_with_fix(f"{command} --delete shop/{kind}/app {STRICT} -o json", cluster, release)
+    result = run_with_fix(f"{command} --delete shop/{kind}/app {OPTIONS} -o json", cluster, release)
     assert result.passed == fits
     assert command == "gate" or result.report["placed"] == fits
 
@@ -135,6 +138,7 @@ def test_misplaced_volume_is_traced_to_its_class():
 
 
 @pytest.mark.parametrize(("class_field", "lacks_default"), [({}, True), ({"storageClassName": ""}, False)])
+@pytest.mark.usefixtures("certain_answers")
 def test_missing_default_class_is_the_cause(class_field, lacks_default):
     spec = {key: value for key, value in m.CLAIM_SPEC.items() if key != "storageClassName"} | class_field
     release = [CLAIM | {"spec": spec}, m.pod("app", m.pod_spec(100, volumes=DATA))]
@@ -142,7 +146,7 @@ def test_missing_default_class_is_the_cause(class_field, lacks_default):
     assert cause["recurs"] == lacks_default
     default = m.storage_class()
     default["metadata"]["annotations"] = {"storageclass.kubernetes.io/is-default-class": "true"}
-    assert run_with_fix(f"simulate {STRICT}", [default, s.pod("other")], release).passed == lacks_default
+    assert run_with_fix(f"simulate {OPTIONS}", [default, s.pod("other")], release).passed == lacks_default
 
 
 @pytest.mark.parametrize(("cpu", "too_large"), [(600_000, "cpu"), (600, "")])

@@ -7,7 +7,7 @@ from tests.support.findings import unknown_codes
 from tests.support.running_workloads import on_nodes, running
 
 SIMULATE = "simulate -c c.json -f m.json --kubernetes-version 1.34"
-STRICT = "--strict-caveats --allow-caveat no-pods"
+OPTIONS = "--allow-caveat no-pods"
 
 
 def rolling(max_unavailable):
@@ -18,11 +18,12 @@ def rolling(max_unavailable):
 
 
 @pytest.mark.parametrize("max_unavailable", [0, 1])
+@pytest.mark.usefixtures("certain_answers")
 def test_pod_that_no_event_requeues_is_retried(ask, max_unavailable):
     old = m.deployment("web", 2, m.pod_spec(100, **m.one_per_node("web")))
     new = m.deployment("web", 2, m.pod_spec(200), strategy=rolling(max_unavailable))
     cluster = [m.node("a"), m.node("b"), *on_nodes(old, "a", "b")]
-    assert ask(f"{SIMULATE} {STRICT}", c=cluster, m=[new])[0] == 1 - max_unavailable
+    assert ask(f"{SIMULATE} {OPTIONS}", c=cluster, m=[new])[0] == 1 - max_unavailable
 
 
 def volume(name, **claim_ref):

@@ -148,8 +148,9 @@ def deleted_claims(report):
 
 
 @pytest.mark.parametrize("name", ["scale", "delete", "release", "hook", "drain"])
+@pytest.mark.usefixtures("certain_answers")
 def test_report_names_the_volume_that_the_users_change_deletes(name):
-    healthy = own_change(name, False).run("--strict-caveats")
+    healthy = own_change(name, False).run()
     assert healthy.passed
     assert deleted_claims(healthy.report) == []
     case = own_change(name, True)

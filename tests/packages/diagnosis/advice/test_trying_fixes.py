@@ -85,9 +85,10 @@ def waiting_stateful_set(reported_replicas=1, **pod_fields):
 
 @pytest.mark.parametrize("changes", ["", "--delete pod/db-0"])
 @pytest.mark.parametrize(("cpu", "placed"), [(5000, 1), (10000, 2), (15000, 3)])
+@pytest.mark.usefixtures("certain_answers")
 def test_replicas_that_waited_for_a_fixed_one_are_tried(changes, cpu, placed):
     result = run_with_fix(
-        f"simulate -o json --strict-caveats -n {m.NAMESPACE} {changes}",
+        f"simulate -o json -n {m.NAMESPACE} {changes}",
         waiting_stateful_set(),
         [m.node("b1", cpu=cpu)],
     )

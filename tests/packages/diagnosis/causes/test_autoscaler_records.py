@@ -12,7 +12,7 @@ from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import INSTANCE_TYPE
 from tests.support.cases import patched
 
-STRICT = "--autoscale --strict-caveats -c c.json"
+OPTIONS = "--autoscale -c c.json"
 WEB = s.deployment("web", 1, m.pod_spec(1500, nodeSelector={"pool": "general"}))
 PENDING = s.unschedulable("web-abc-1", WEB[1], age=9)
 AGENT = m.workload("DaemonSet", "agent", m.pod_spec(600))
@@ -128,7 +128,7 @@ HEALTHY = {
 
 @pytest.mark.parametrize("name", HEALTHY)
 def test_scale_up_in_progress_passes(ask, name):
-    assert ask(f"simulate {STRICT}", c=HEALTHY[name])[1]["verdict"] == "yes"
+    assert ask(f"simulate {OPTIONS}", c=HEALTHY[name])[1]["verdict"] == "yes"
 
 
 def initializing(age, layout="autoscalerStatus: Initializing\ntime: {} +0000 UTC\n"):
@@ -151,8 +151,9 @@ def crashing_autoscaler():
     ],
     ids=["initializing", "text-layout", "crashing"],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_autoscaler_that_does_not_work_adds_no_node(ask, objects):
-    _, report = ask(f"simulate {STRICT} --no-fixes", c=[*BASE, in_group(OLD), *objects])
+    _, report = ask(f"simulate {OPTIONS} --no-fixes", c=[*BASE, in_group(OLD), *objects])
     assert report["verdict"] == "no"
     assert report["pending"][0]["cause"]["nextStepFirst"]
     assert k.reason(report).startswith("unavailable")
@@ -204,11 +205,12 @@ def listening(cpu, port):
 
 @pytest.mark.parametrize("autoscaler", [karpenter, cluster_autoscaler])
 @pytest.mark.parametrize(("agent_port", "verdict"), [(80, "no"), (81, "yes")])
+@pytest.mark.usefixtures("certain_answers")
 def test_next_node_does_not_help_if_a_daemon_set_holds_the_host_port(ask, autoscaler, agent_port, verdict):
     cluster = with_spec(autoscaler(machine("new", 4000, 6), RIVAL), "web", containers=listening(1500, 80))
     cluster = with_spec(cluster, "agent", containers=listening(600, agent_port))
 
-    _, report = ask(f"simulate {STRICT} --no-fixes", c=cluster)
+    _, report = ask(f"simulate {OPTIONS} --no-fixes", c=cluster)
 
     assert report["verdict"] == verdict
     if verdict == "no":

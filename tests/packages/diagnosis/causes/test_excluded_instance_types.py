@@ -72,9 +72,10 @@ def test_cause_is_the_excluding_requirement(ask, terms, key, needs_types):
     assert report["cause"]["code"] != "NodePool"
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_pool_with_a_large_enough_type_passes(ask):
     cluster = [*CLUSTER, big_pool("family In r6i x2idn", "category In r", "generation Gt 5", "size In 4xlarge")]
-    flags = "--instance-types types.json --strict-caveats --allow-caveat kind-absent --kubernetes-version 1.34"
+    flags = "--instance-types types.json --allow-caveat kind-absent --kubernetes-version 1.34"
     assert ask(f"{EXPLAIN} {flags}", pod=pod(), cluster=cluster, types=TYPES)[0] == 0
 
 

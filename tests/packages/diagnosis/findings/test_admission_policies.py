@@ -192,12 +192,13 @@ def test_custom_parameter_without_a_namespace_may_be_cluster_scoped(run_on):
 
 
 @pytest.mark.parametrize(("flags", "expected"), [((), 1), (("--redact", "names"), 2)])
+@pytest.mark.usefixtures("certain_answers")
 def test_snapshot_keeps_a_denial_and_a_redacted_one_is_unknown(in_tmp_path, flags, expected):
     policies = policy("p", ["pods"], "object.metadata.labels.app != 'web'")
     write_list("c.json", [*BASE, *policies])
     Path("m.json").write_text(json.dumps(m.workload("Deployment", "web", SPEC, "default")))
     assert exit_code("snapshot", "convert", "c.json", "-o", "s.json", *flags) == 0
-    assert exit_code("explain", "m.json", "-c", "s.json", "--strict-caveats") == expected
+    assert exit_code("explain", "m.json", "-c", "s.json") == expected
 
 
 @pytest.mark.parametrize(

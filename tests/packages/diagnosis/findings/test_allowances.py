@@ -69,7 +69,7 @@ def test_gate_fails_with_the_field_and_a_tested_fix(case, kind):
 def test_gate_passes_the_values_that_admission_would_set(case):
     fields, classes = ADMITTED[case]
 
-    assert cli.ask("gate --strict-caveats", CLUSTER, [*classes, web(**fields)]).exit_code == 0
+    assert cli.ask("gate", CLUSTER, [*classes, web(**fields)]).exit_code == 0
 
 
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "capacity"])
@@ -108,8 +108,8 @@ def test_gate_judges_a_patch_but_not_the_handwritten_cluster():
 )
 def test_only_gate_demands_complete_classes_and_volumes(sketch, completion):
     assert cli.ask("gate --no-fixes", CLUSTER, [sketch, web()]).exit_code == 1
-    assert cli.ask("gate --strict-caveats", CLUSTER, [sketch | completion, web()]).exit_code == 0
-    assert cli.ask("simulate --strict-caveats", CLUSTER, [sketch, web()]).exit_code == 0
+    assert cli.ask("gate", CLUSTER, [sketch | completion, web()]).exit_code == 0
+    assert cli.ask("simulate", CLUSTER, [sketch, web()]).exit_code == 0
 
 
 def test_input_that_may_hide_the_default_class_gives_an_unknown():

@@ -24,9 +24,7 @@ def web(cpu, fields=None):
 
 
 def strict(command, cluster, release, *flags):
-    return cli.ask(
-        f"{command} --strict-caveats --no-fixes", [*BASE, *cluster], release, *flags, exit_codes=cli.ANY_VERDICT
-    )
+    return cli.ask(f"{command} --no-fixes", [*BASE, *cluster], release, *flags, exit_codes=cli.ANY_VERDICT)
 
 
 UNCOUNTED = {
@@ -76,7 +74,7 @@ def test_pods_that_are_counted_twice_invent_no_capacity(release, exit_code):
     assert result.exit_code == exit_code
 
 
-@pytest.mark.parametrize("options", ["", "--strict-caveats", "-q", "-o markdown"])
+@pytest.mark.parametrize("options", ["", "-q", "-o markdown"])
 @pytest.mark.parametrize("manifest", [FLEET, m.manifest("helm.toolkit.fluxcd.io/v2", "HelmRelease", "app", "shop")])
 def test_unevaluated_release_is_not_said_to_fit(manifest, options):
     result = cli.ask(f"gate {options}", BASE, [manifest], exit_codes=cli.ANY_VERDICT)

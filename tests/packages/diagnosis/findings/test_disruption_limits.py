@@ -94,7 +94,7 @@ def test_nodes_without_a_pool_are_no_evidence(run_on):
 def test_failure_stops_all_replicas(run_on, survives, workload, is_lost):
     cluster = [m.node("a1", "a"), m.node("a2", "a"), m.node("b1", "b"), *REST, *workload]
     manifests = [PROBE | {"spec": m.pod_spec(10)}]
-    flags = ("--strict-caveats", "--fail-mode", "gone")
+    flags = ("--fail-mode", "gone")
     code, out = run_on("gate", cluster, manifests, *flags, "-o", "json", expectations={"survives": survives})
     notes = [finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost"]
     assert (code, [[obj["name"] for obj in note["objects"]] for note in notes]) == (0, [["web"]] * is_lost)

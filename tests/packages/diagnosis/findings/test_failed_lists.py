@@ -103,19 +103,21 @@ def doubts(report):
 
 
 @pytest.mark.parametrize("name", HEALTHY)
+@pytest.mark.usefixtures("certain_answers")
 def test_failed_lists_of_other_kinds_leave_a_firm_yes(name):
     case, needed = HEALTHY[name]
     with failing_lists(*(kind for kind in OPTIONAL_KINDS if kind not in needed)):
-        result = case.run("--strict-caveats", "--no-fixes")
+        result = case.run("--no-fixes")
     assert (doubts(result.report), result.report["verdict"], result.exit_code) == ("", "yes", 0)
 
 
 @pytest.mark.parametrize("name", HEALTHY | REFERENCES)
+@pytest.mark.usefixtures("certain_answers")
 def test_failed_lists_of_needed_kinds_are_named(name):
     case, needed = (HEALTHY | REFERENCES)[name]
     failed = [kind for kind in OPTIONAL_KINDS if kind in needed - kinds("Deployment")]  # some questions name one
     with failing_lists(*failed):
-        result = case.run("--strict-caveats", "--no-fixes")
+        result = case.run("--no-fixes")
     assert [kind.resource for kind in failed if kind.resource not in doubts(result.report)] == []
     if name in HEALTHY:
         assert (result.report["verdict"], result.exit_code) == ("unknown", 2)

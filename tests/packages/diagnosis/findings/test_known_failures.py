@@ -73,20 +73,20 @@ def weights(report, code):
 @pytest.mark.parametrize("code", BLOCKERS)
 def test_blocker_is_a_no_until_it_is_accepted(run_given, report_of, command, code):
     failing = BLOCKERS[code][0]
-    exit_code, report = report_of(command, failing, "--strict-caveats")
+    exit_code, report = report_of(command, failing)
     assert (exit_code, report["verdict"], weights(report, code)) == (1, "no", {"blocker"})
     assert report.get("passed", False) is False
     exit_code, out = run_given(command, failing)
     assert (exit_code, out[0]) == (1, "✗")
 
-    exit_code, report = report_of(command, failing, "--strict-caveats", "--allow-caveat", code)
+    exit_code, report = report_of(command, failing, "--allow-caveat", code)
     assert (exit_code, report["verdict"]) == (0, "yes")
     assert [finding["accepted"] for finding in report["findings"] if finding["code"] == code] == [True]
 
 
 @pytest.mark.parametrize("code", BLOCKERS)
-def test_healthy_twin_passes_in_strict_mode(report_of, command, code):
-    exit_code, report = report_of(command, BLOCKERS[code][1], "--strict-caveats")
+def test_healthy_twin_passes_for_certain(report_of, command, code):
+    exit_code, report = report_of(command, BLOCKERS[code][1])
     assert (exit_code, report["verdict"], weights(report, code)) == (0, "yes", set())
 
 
@@ -124,12 +124,12 @@ def test_unknown_never_has_a_check_mark(run_given, report_of, command):
     exit_code, out = run_given(command, typo)
     assert (exit_code, out[0]) == (0, "!")
     assert report_of(command, typo)[1]["verdict"] == "unknown"
-    assert run_given(command, typo, "--strict-caveats")[0] == 2
+    assert run_given(command, typo)[0] == 2
 
 
-def test_blocker_outranks_an_unknown_in_strict_mode(run_given, command):
+def test_blocker_outranks_an_unknown(run_given, command):
     both = Input([], [m.pod("probe", SPEC | {"nodeSelecter": {}, "hostNetwork": True})])
-    assert run_given(command, both, "--strict-caveats")[0] == 1
+    assert run_given(command, both)[0] == 1
 
 
 def test_violation_that_the_release_creates_no_pod_for_is_not_a_blocker(report_of):
@@ -159,7 +159,7 @@ def test_explain_does_not_block_an_update_on_the_volume_of_its_own_old_pod(repor
     cluster = [*volume(attach_required=True)[:-1], *web(SPEC | MOUNTS)]
     update = m.deployment("web", 1, READER["spec"], strategy={"type": "Recreate"})
     assert weights(report_of("explain", Input(cluster, [update]))[1], "multi-attach") == {"unknown"}
-    assert report_of("simulate", Input(cluster, [update]), "--strict-caveats")[0] == 0
+    assert report_of("simulate", Input(cluster, [update]))[0] == 0
 
 
 @pytest.mark.parametrize("expectations", [{"survives": {"nodes": 1}}, {"drainable": "a1"}])

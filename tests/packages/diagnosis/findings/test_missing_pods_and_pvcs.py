@@ -43,17 +43,18 @@ PARTIAL = {
 
 @pytest.mark.parametrize("command", ["explain", "preempt"])
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
+@pytest.mark.usefixtures("certain_answers")
 def test_no_pending_pods_is_unknown(in_tmp_path, command, items, code):
     report = cli.run(command, *export(items)).report
     assert (report["verdict"], [finding["code"] for finding in report["findings"]]) == ("unknown", [code])
     with pytest.raises(cli.NoAnswerError):
-        cli.run(command, *export(items), "--strict-caveats")
-    assert cli.run(command, *export(items), "--strict-caveats", "--allow-caveat", code).report["verdict"] == "yes"
+        cli.run(command, *export(items))
+    assert cli.run(command, *export(items), "--allow-caveat", code).report["verdict"] == "yes"
 
 
 @pytest.mark.parametrize(("items", "flags"), [(COMPLETE, []), ([*NODES, *workload()], ["-n", m.NAMESPACE])])
-def test_input_that_covers_the_question_passes_in_strict_mode(in_tmp_path, items, flags):
-    assert cli.run("explain", *export(items), *flags, "--strict-caveats").report["verdict"] == "yes"
+def test_input_that_covers_the_question_passes_for_certain(in_tmp_path, items, flags):
+    assert cli.run("explain", *export(items), *flags).report["verdict"] == "yes"
 
 
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
@@ -113,20 +114,22 @@ DISRUPTIONS = [
 
 @pytest.mark.parametrize("text", DISRUPTIONS)
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
+@pytest.mark.usefixtures("certain_answers")
 def test_disruption_is_unknown_if_pods_are_missing(in_tmp_path, text, items, code):
     arguments = [*question(text), *export(items)]
     *result, table = answer(*arguments)
     assert result == [0, "unknown", "!"]
     assert table.startswith("! Cannot tell")
-    assert answer(*arguments, "--strict-caveats")[0] == 2
+    assert answer(*arguments)[0] == 2
     assert "Cannot tell" not in answer(*arguments, "--allow-caveat", code)[3]
 
 
 @pytest.mark.parametrize("text", DISRUPTIONS)
-def test_disruption_of_a_complete_export_passes_in_strict_mode(in_tmp_path, text):
+@pytest.mark.usefixtures("certain_answers")
+def test_disruption_of_a_complete_export_passes_for_certain(in_tmp_path, text):
     items = [*COMPLETE, m.pdb("unused", maxUnavailable=1), m.workload("DaemonSet", "agent", m.pod_spec(1))]
     items[3] = items[3] | {"spec": m.pod_spec(100, nodeName="n0"), "status": {"phase": "Succeeded"}}
-    assert answer(*question(text), *export(items), "--strict-caveats")[:2] == (0, "yes")
+    assert answer(*question(text), *export(items))[:2] == (0, "yes")
 
 
 def test_handwritten_nodes_may_well_be_empty(in_tmp_path):
@@ -168,13 +171,14 @@ def test_input_without_nodes_has_no_answer(in_tmp_path, text):
 
 
 @pytest.mark.parametrize("name", ["high", "other"])
+@pytest.mark.usefixtures("certain_answers")
 def test_running_pod_proves_its_priority_class(in_tmp_path, name):
     items = [*NODES, SYSTEM_POD, *workload(priorityClassName="high", priority=700)]
     Path("new.json").write_text(json.dumps(m.pod("new", m.pod_spec(100, priorityClassName=name))))
     if name == "other":
         assert answer("explain", "new.json", *export(items))[:3] == (2, "unknown", "!")
         return
-    assert cli.run("explain", "new.json", *export(items), "--strict-caveats").report["pod"]["priority"] == 700
+    assert cli.run("explain", "new.json", *export(items)).report["pod"]["priority"] == 700
     listed = m.manifest("scheduling.k8s.io/v1", "PriorityClass", "system-node-critical", value=2000001000)
     assert answer("explain", "new.json", *export([*items, listed]))[:2] == (1, "no")
 
@@ -247,6 +251,7 @@ def test_headline_does_not_call_a_workload_short_and_fully_ready(in_tmp_path, is
     assert re.findall(r"\d of 1\b", table) == ([] if is_surge else ["0 of 1"])
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_cluster_info_dump_cannot_show_that_new_pods_are_admitted(in_tmp_path):
     def page(kind, items=()):
         return json.dumps({"apiVersion": "v1", "kind": f"{kind}List", "items": list(items)}, indent=1)
@@ -257,4 +262,4 @@ def test_cluster_info_dump_cannot_show_that_new_pods_are_admitted(in_tmp_path):
     Path("dump.txt").write_text("\n".join([page("Node", NODES), *pages]))
     arguments = ["-c", "dump.txt", "--kubernetes-version", "1.34"]
     assert answer(*question("gate -f new.json"), *arguments)[:2] == (0, "unknown")
-    assert answer("explain", *arguments, "--strict-caveats")[:2] == (0, "yes")
+    assert answer("explain", *arguments)[:2] == (0, "yes")

@@ -74,7 +74,7 @@ def files(in_tmp_path):
     ],
 )
 def test_every_command_reports_partial_input_caveat(run, command, code):
-    result = run(*command.split(), "-c", code, "--strict-caveats", "-o", "json")
+    result = run(*command.split(), "-c", code, "-o", "json")
 
     assert result.code == 2
     assert f"--allow-caveat {code}" in result.err
@@ -87,7 +87,7 @@ def test_caveat_survives_a_chain_of_conversions(run, code):
     for step, options in enumerate(["--to snapshot", "--to list", "--to directory", "--redact names"]):
         assert run("snapshot", "convert", source, *options.split(), "-o", f"step{step}").code == 0
         source = f"step{step}"
-        result = run("explain", "new.json", "-c", source, "--strict-caveats", "-o", "json")
+        result = run("explain", "new.json", "-c", source, "-o", "json")
 
         codes = [caveat["code"] for caveat in json.loads(result.out)["findings"]]
         assert (result.code, codes.count(code)) == ((0, 0) if code == "whole" else (2, 1))
@@ -105,14 +105,14 @@ def test_caveat_survives_a_chain_of_conversions(run, code):
         (("example.com/frozen",), ["example.com/*", "*"], 1),
     ],
 )
-def test_dropping_annotations_a_plugin_reads_fails_strict_caveats(run, declared, conversions, exit_code):
+def test_dropping_annotations_a_plugin_reads_is_uncertain(run, declared, conversions, exit_code):
     Path("frozen.py").write_text(PLUGIN % (declared,))
     source = "whole"
     for step, pattern in enumerate(conversions):
         assert run("snapshot", "convert", source, "--keep-annotation", pattern, "-o", f"step{step}").code == 0
         source = f"step{step}"
 
-    result = run("explain", "new.json", "-c", source, "--plugin", "frozen.py:Frozen", "--strict-caveats")
+    result = run("explain", "new.json", "-c", source, "--plugin", "frozen.py:Frozen")
 
     assert (result.code, "--keep-annotation" in result.out) == (exit_code, exit_code == 2)
 

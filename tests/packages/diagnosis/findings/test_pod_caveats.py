@@ -25,7 +25,7 @@ def test_keda_fallback_of_a_running_workload_is_an_informational_caveat(ask, com
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_new_memory_request_in_millibytes_is_a_strict_mode_caveat(ask, command):
+def test_new_memory_request_in_millibytes_is_uncertain(ask, command):
     code, report = ask(f"{command} m.json -c c.json", c=[*nodes(), *running()], m=deployment(2, pod=TYPO))
     assert code == 0
     assert caveats(report).count("memory-in-millibytes") == 1

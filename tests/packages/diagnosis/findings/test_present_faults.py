@@ -21,7 +21,7 @@ def screen(case):
 
 
 def strict_exit_code(case):
-    return case.run("--strict-caveats", "--no-fixes").exit_code
+    return case.run("--no-fixes").exit_code
 
 
 def ended_pod(owner, phase, minutes):

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
 CONTROL_PLANE = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
 
 
-STRICT_JSON = ("-n", m.NAMESPACE, "--strict-caveats", "-o", "json")
+STRICT_JSON = ("-n", m.NAMESPACE, "-o", "json")
 
 
 def code_and_reports(result):

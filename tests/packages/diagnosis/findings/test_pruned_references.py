@@ -26,7 +26,7 @@ def gate(run_on):
     def run(cluster, base, head):
         other = named("ConfigMap", "other")
         write_list("base.json", [other, *base])
-        flags = ("--strict-caveats", "--no-fixes", "-o", "json")
+        flags = ("--no-fixes", "-o", "json")
         scenario = {"base": ["base.json"]}
         code, out = run_on("gate", [*BASE, *STORAGE, *cluster], [other, *head], *flags, scenario_fields=scenario)
         return code, {finding["code"] for finding in json.loads(out)["findings"] if finding["weight"] != "note"}

@@ -35,7 +35,7 @@ def webhook(**fields):
 )
 def test_webhook_that_fails_bindings_blocks_until_it_is_changed(run_on, manifests, exit_code, weights):
     objects = [*BASE, LIVE, LIVE_RS, UNBOUND, webhook()]
-    code, out = run_on("gate", objects, manifests, "--strict-caveats", "-o", "json")
+    code, out = run_on("gate", objects, manifests, "-o", "json")
     assert (code, [finding["weight"] for finding in recorded(out)]) == (exit_code, weights)
 
 

@@ -93,7 +93,7 @@ HEALTHY = {
 @pytest.mark.parametrize("name", CONTRADICTED)
 def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, command, name):
     objects, manifest, stage, quote = CONTRADICTED[name]
-    code, out = run_on(command, [*BASE, *objects], [manifest], "--strict-caveats", "-o", "json")
+    code, out = run_on(command, [*BASE, *objects], [manifest], "-o", "json")
     (finding,) = recorded(out)
     assert (code, finding["code"], finding["weight"]) == (2, f"recorded-{stage}-failure", "unknown")
     assert quote in finding["message"]
@@ -103,7 +103,7 @@ def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, c
 @pytest.mark.parametrize("name", HEALTHY)
 def test_prediction_outside_its_scope_passes(run_on, command, name):
     objects, manifest = HEALTHY[name]
-    code, out = run_on(command, [*BASE, *objects], [manifest], "--strict-caveats", "-o", "json")
+    code, out = run_on(command, [*BASE, *objects], [manifest], "-o", "json")
     assert (code, recorded(out)) == (0, [])
 
 
@@ -114,9 +114,9 @@ def test_any_reason_of_pods_that_never_ran_is_a_rejection(run_on):
 
 def test_refusal_that_the_simulation_reproduces_can_be_fixed_by_a_release(run_on):
     objects = [*BASE, *s.deployment("web", failure="exceeded quota: team"), m.quota({"pods": "1"})]
-    assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 0
+    assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})])[0] == 0
     objects = [*BASE, *s.deployment("web", failure=s.DENIED), m.quota({"pods": "1"})]
-    assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 2
+    assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})])[0] == 2
 
 
 @pytest.mark.parametrize("expectation", [{"survives": {"nodes": 1}}, None])

@@ -34,13 +34,14 @@ CHECK = "check --fail-mode gone"
         ("drain -l kubernetes.io/arch=amd64 --replace --allow-caveat upgrade-assumed", "--redact names"),
     ],
 )
-def test_healthy_cluster_passes_in_strict_mode(in_tmp_path, capsys, question, convert):
+@pytest.mark.usefixtures("certain_answers")
+def test_healthy_cluster_passes_for_certain(in_tmp_path, capsys, question, convert):
     gate = m.manifest("kschedctl.dev/v1alpha1", "Scenario", "release", manifests=["m.json"], expectations=EXPECTATIONS)
     for name, data in {"c": m.as_list(reference_cluster()), "m": m.as_list(RELEASE), "gate": gate}.items():
         Path(f"{name}.json").write_text(json.dumps(data))
     if convert is not None:
         assert exit_code("snapshot", "convert", "c.json", "-o", "s.json", *convert.split()) == 0
         capsys.readouterr()
-    code = exit_code(*question.split(), "-c", "c.json" if convert is None else "s.json", "--strict-caveats")
+    code = exit_code(*question.split(), "-c", "c.json" if convert is None else "s.json")
     out = capsys.readouterr().out
     assert (code, out[0]) == (0, "✓"), out

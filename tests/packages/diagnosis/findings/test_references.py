@@ -45,9 +45,7 @@ def outcome(code, out):
 @pytest.fixture
 def strict_outcome(run_on):
     def run(cluster, manifests, *flags, command="gate", **fields):
-        return outcome(
-            *run_on(command, [*BASE, *cluster], manifests, "--strict-caveats", "-o", "json", *flags, **fields)
-        )
+        return outcome(*run_on(command, [*BASE, *cluster], manifests, "-o", "json", *flags, **fields))
 
     return run
 
@@ -168,7 +166,7 @@ def test_pruned_object(strict_outcome, run, kind, annotations, expected):
     write_list("base.json", [named(kind, **annotations)])
     for release, result in (([api(kind)], expected), ([api(kind), named(kind)], PASSES)):
         strict_outcome([*LISTS, named(kind), *web(NEEDS[kind])], release)
-        arguments = ("-f", "m.json", "--base", "base.json", "-c", "c.json", "--strict-caveats", "-o", "json")
+        arguments = ("-f", "m.json", "--base", "base.json", "-c", "c.json", "-o", "json")
         done = run("gate", *arguments)
         assert outcome(done.code, done.out) == result
 
@@ -210,7 +208,7 @@ def test_redacted_names_prove_no_absence(strict_outcome, run, kind):
     cluster = [named(obj["kind"], obj["metadata"]["name"], "default") for obj in (*LISTS, named(kind))]
     strict_outcome(cluster, [m.pod("probe", NEEDS[kind], "default")])
     run("snapshot", "convert", "c.json", "-o", "s.json", "--redact", "names")
-    done = run("gate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")
+    done = run("gate", "-f", "m.json", "-c", "s.json", "-o", "json")
     assert outcome(done.code, done.out) == UNKNOWN
 
 
@@ -218,7 +216,7 @@ def test_snapshot_recognizes_a_secret_without_its_name(strict_outcome, run):
     strict_outcome(web(NEEDS["Secret"]), [api("Secret")])
     run("snapshot", "convert", "c.json", "-o", "s.json")
     assert "orders" not in Path("s.json").read_text()
-    done = run("gate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")
+    done = run("gate", "-f", "m.json", "-c", "s.json", "-o", "json")
     assert outcome(done.code, done.out) == PASSES
 
 
@@ -234,7 +232,7 @@ def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(strict_outcome, run,
 
     old = json.loads(Path("s.json").read_text(), object_hook=without_new_fields) | {"takenBy": "kschedctl 0.6.0"}
     Path("s.json").write_text(json.dumps(old))
-    done = run("simulate", "-f", "m.json", "-c", "s.json", "--strict-caveats", "-o", "json")
+    done = run("simulate", "-f", "m.json", "-c", "s.json", "-o", "json")
     assert (outcome(done.code, done.out), json.loads(done.out)["wanted"]) == (PASSES, 1)
 
 
@@ -245,7 +243,7 @@ def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(strict_outcome, run,
 )
 def test_misspelled_name_is_a_no_with_a_verified_fix(run_on, command, field, known):
     release = [m.deployment("web", 1, SPEC | {field: "ordrs"})]
-    code, out = run_on(command, [*BASE, *LISTS, *web(), known], release, "--strict-caveats", "-o", "json")
+    code, out = run_on(command, [*BASE, *LISTS, *web(), known], release, "-o", "json")
     report = json.loads(out)
     path = f"/spec/template/spec/{field}"
     assert (code, report["blocked"][0]["cause"]["settings"][0]["path"]) == (1, path)

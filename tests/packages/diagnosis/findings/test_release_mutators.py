@@ -24,10 +24,11 @@ def test_mutator_in_the_release(run_on, api_version, kind, spec, expected):
 
 
 @pytest.mark.parametrize(("location", "expected"), [("spec.nodeSelector", 0), ("spec.tolerations", 2)])
+@pytest.mark.usefixtures("certain_answers")
 def test_mutator_that_the_base_revision_has_is_excused(in_tmp_path, location, expected):
     base = m.manifest("mutations.gatekeeper.sh/v1", "Assign", "rule", spec={"location": "spec.nodeSelector"})
     write_list("base.json", [WEB, base])
     release = [WEB, base | {"spec": {"location": location}}]
     write_list("new.json", release)
     write_list("c.json", BASE)
-    assert exit_code("gate", "-c", "c.json", "-f", "new.json", "--base", "base.json", "--strict-caveats") == expected
+    assert exit_code("gate", "-c", "c.json", "-f", "new.json", "--base", "base.json") == expected

@@ -12,7 +12,7 @@ from tests.support.references import BASE, SPEC
 def test_removed_version_is_one_blocker(run_on, command, code):
     def ask(version):
         manifests = [m.deployment("web", 1, SPEC), m.manifest(f"networking.k8s.io/{version}", "Ingress", "web")]
-        exit_code, out = run_on(command, BASE, manifests, "--strict-caveats", "--no-fixes", "-o", "json")
+        exit_code, out = run_on(command, BASE, manifests, "--no-fixes", "-o", "json")
         return exit_code, [finding["code"] for finding in json.loads(out)["findings"] if finding["weight"] != "note"]
 
     assert [ask("v1beta1"), ask("v1")] == [(1, [code]), (0, [])]

@@ -152,13 +152,13 @@ def test_state_that_may_be_intended_is_an_unknown(run, name):
     path = cluster_file(UNCERTAIN[name])
     assert [report.verdict for report in explain_stuck(Cluster.load(path))] == ["unknown"]
     assert run("explain", "-c", path).code == 0
-    assert run("explain", "-c", path, "--strict-caveats").code == 2
-    assert run("explain", "-c", path, "--strict-caveats", "--allow-caveat", "workload-waiting").code == 0
+    assert run("explain", "-c", path).code == 2
+    assert run("explain", "-c", path, "--allow-caveat", "workload-waiting").code == 0
 
 
 @pytest.mark.parametrize("name", HEALTHY)
 def test_stale_records_and_transient_states_stay_green(run, name):
-    done = run("explain", "-c", cluster_file(HEALTHY[name]), "--strict-caveats")
+    done = run("explain", "-c", cluster_file(HEALTHY[name]))
     assert (done.code, done.out[0]) == (0, "✓")
 
 

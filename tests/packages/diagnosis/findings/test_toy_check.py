@@ -28,7 +28,7 @@ def weight(request, monkeypatch):
 
 
 def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run_on, command, weight):
-    code, out = run_on(command, NODES, [m.pod("toy", m.pod_spec(1000))], "--strict-caveats", "-o", "json")
+    code, out = run_on(command, NODES, [m.pod("toy", m.pod_spec(1000))], "-o", "json")
     report = json.loads(out)
     expected = {Weight.BLOCKER: (1, "no"), Weight.UNKNOWN: (2, "unknown"), Weight.NOTE: (0, "yes")}
     assert (code, report["verdict"]) == expected[weight]
@@ -36,4 +36,4 @@ def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run_on, c
 
 
 def test_check_leaves_other_pods_alone(run_on, command, weight):
-    assert run_on(command, NODES, [m.pod("web", m.pod_spec(1000))], "--strict-caveats")[0] == 0
+    assert run_on(command, NODES, [m.pod("web", m.pod_spec(1000))])[0] == 0

@@ -84,7 +84,7 @@ TWINS = {
 @pytest.mark.parametrize("name", TWINS)
 def test_only_the_healthy_twin_passes(name, command):
     build, healthy, stuck, verdict = TWINS[name]
-    assert Case(command, [*NODES, *build(healthy)]).run("--strict-caveats").exit_code == 0
+    assert Case(command, [*NODES, *build(healthy)]).run().exit_code == 0
     assert Case(command, [*NODES, *build(stuck)]).report()["verdict"] == verdict
 
 

@@ -130,7 +130,6 @@ def test_new_template_of_a_cron_job_is_tried(run_on, suspend, expected):
                     cron_job(100),
                 ],
                 [cron_job(cpu)],
-                "--strict-caveats",
             )
         )[0] == code, result[1]
 
@@ -143,12 +142,12 @@ def test_pod_that_tolerates_a_failed_node_is_not_replaced(run_on, tolerates):
     unreachable = ("--fail-mode", "unreachable", "--no-fixes")
     survives = {"survives": {"zones": 1}}
     for change in (("--fail-domain", f"{m.ZONE}=b"), ("--remove-node", "b1")):
-        assert run_on("simulate", cluster, [live], *change, *unreachable, "--strict-caveats")[0] == tolerates
+        assert run_on("simulate", cluster, [live], *change, *unreachable)[0] == tolerates
     assumed = (0, {"fail-mode-assumed"} if tolerates else set())
     assert result_of(run_on, "simulate", cluster, [live], "--fail-domain", f"{m.ZONE}=b") == assumed
     assert result_of(run_on, "gate", cluster, [live], expectations=survives) == assumed
     assert run_on("gate", cluster, [live], *unreachable, expectations=survives)[0] == tolerates
-    assert run_on("gate", cluster, [live], "--fail-mode", "gone", "--strict-caveats", expectations=survives)[0] == 0
+    assert run_on("gate", cluster, [live], "--fail-mode", "gone", expectations=survives)[0] == 0
     assert (
         run_on("simulate", cluster, [workload("Deployment", spec(100))], "--remove-node", "b1", *unreachable)[0] == 0
     )

@@ -37,4 +37,4 @@ def test_restart_fails_over_the_limit(in_tmp_path):
 
 @pytest.mark.parametrize("limit", [2, 3])
 def test_restart_passes_within_the_limit(in_tmp_path, limit):
-    assert cli.ask_json("check --strict-caveats", cluster(limit)).report["verdict"] == "yes"
+    assert cli.ask_json("check", cluster(limit)).report["verdict"] == "yes"

@@ -56,11 +56,12 @@ def test_pools_in_scope(name):
     "command", [LIMIT, "gate limit.json", f"{LIMIT} loose.json", "gate limit.json --max-utilization cpu=99%"]
 )
 @pytest.mark.parametrize(("cpu", "verdict"), [(3200, "yes"), (3201, "no")])
+@pytest.mark.usefixtures("certain_answers")
 def test_strictest_limit_is_exact(command, cpu, verdict):
     for name, share in (("limit", "80%"), ("loose", "99%")):
         Path(f"{name}.json").write_text(json.dumps(scenario({"maxUtilization": {"cpu": share}})))
 
-    result = cli.ask_json(f"{command} --no-fixes --strict-caveats", POOLS, [web(1, cpu)])
+    result = cli.ask_json(f"{command} --no-fixes", POOLS, [web(1, cpu)])
 
     assert result.report["verdict"] == verdict
 

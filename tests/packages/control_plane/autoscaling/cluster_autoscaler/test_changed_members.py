@@ -74,12 +74,14 @@ def test_group_does_not_grow_for_a_pod_that_its_members_reject(gets_node, comman
         pytest.param([{"taint": "* node.kubernetes.io/out-of-service:NoExecute"}], id="out of service"),
     ],
 )
+@pytest.mark.usefixtures("certain_answers")
 def test_group_grows_after_other_changes(gets_node, changes):
-    assert gets_node("simulate --strict-caveats", changes, nodeSelector=SSD)
+    assert gets_node("simulate", changes, nodeSelector=SSD)
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_group_grows_for_a_pod_that_tolerates_the_new_taint(gets_node):
-    assert gets_node("simulate --strict-caveats", [TAINT_ALL], tolerations=[{"key": "hold", "operator": "Exists"}])
+    assert gets_node("simulate", [TAINT_ALL], tolerations=[{"key": "hold", "operator": "Exists"}])
 
 
 def test_declared_template_takes_precedence(gets_node):

@@ -192,6 +192,7 @@ def test_request_overridden_by_a_webhook_is_not_lowered_as_a_fix(ask, actual, of
 
 
 @pytest.mark.parametrize(("objects", "fit"), [(running(containers=CUSTOM), 9), (RAISED, 3)], ids=["sidecar", "raised"])
+@pytest.mark.usefixtures("certain_answers")
 def test_gate_and_scale_count_injected_sidecars_and_raised_requests(ask, objects, fit):
     for replicas, code in [(fit, 0), (fit + 1, 1), (12, 1)]:
         files = {
@@ -199,5 +200,5 @@ def test_gate_and_scale_count_injected_sidecars_and_raised_requests(ask, objects
             "m": [deployment(replicas)],
             "g": scenario({"schedulable": "all"}),
         }
-        assert ask("gate g.json -f m.json -c c.json --strict-caveats", **files)[0] == code
-        assert ask(f"simulate -c c.json --scale deploy/web={replicas} --strict-caveats")[0] == code
+        assert ask("gate g.json -f m.json -c c.json", **files)[0] == code
+        assert ask(f"simulate -c c.json --scale deploy/web={replicas}")[0] == code

@@ -15,8 +15,9 @@ ENFORCED = "node(s) didn't match scheduler-enforced node affinity"
 
 @pytest.mark.parametrize(("cpu", "verdict"), [("1", 0), ("9", 1)])
 @pytest.mark.parametrize("command", ["explain", "simulate", "capacity", "gate gate.json"])
-def test_allow_caveat_lets_an_unknown_version_pass_strict_mode(ask, command, cpu, verdict):
-    line = f"{command} -f web.json -c cluster.json --strict-caveats"
+@pytest.mark.usefixtures("certain_answers")
+def test_allow_caveat_lets_an_unknown_version_pass(ask, command, cpu, verdict):
+    line = f"{command} -f web.json -c cluster.json"
     with pytest.raises(cli.NoAnswerError, match="--allow-caveat unknown-version"):
         ask(f"{line} --allow-caveat no-pods", cluster=OLD, web=pod("web", cpu=cpu), gate=scenario(ALL))
     assert ask(f"{line} --allow-caveat unknown-version")[0] == verdict
@@ -27,11 +28,12 @@ def sweep_of(*files, **fields):
 
 
 @pytest.mark.parametrize("command", ["gate a.json b.json", "sweep sweep.json", "simulate --scenario b.json"])
+@pytest.mark.usefixtures("certain_answers")
 def test_allow_caveats_applies_only_to_its_own_scenario(ask, command):
     strict = scenario(ALL, cluster="old.json", metadata={"name": "b"})
     lenient = strict | {"allowCaveats": ["unknown-version"]}
     files = {"cluster": HEALTHY, "old": OLD, "sweep": sweep_of("a.json", "b.json"), "a": lenient | VERSION}
-    line = f"{command} -c cluster.json --strict-caveats"
+    line = f"{command} -c cluster.json"
     with pytest.raises(cli.NoAnswerError, match="--allow-caveat unknown-version"):
         ask(line, b=strict, **files)
     assert ask(line, b=lenient)[0] == 0
@@ -39,13 +41,14 @@ def test_allow_caveats_applies_only_to_its_own_scenario(ask, command):
         ask(f"{command} -c cluster.json", b=strict | {"allowCaveats": ["typo"]})
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_sweep_allows_a_caveat_for_all_scenarios(ask):
     files = {
         "cluster": OLD,
         "a": scenario(ALL),
         "sweep": sweep_of("a.json", allowCaveats=["unknown-version"]),
     }
-    assert ask("sweep sweep.json -c cluster.json --strict-caveats", **files)[0] == 0
+    assert ask("sweep sweep.json -c cluster.json", **files)[0] == 0
 
 
 def test_unknown_allow_caveat_id_suggests_a_similar_one(ask):
@@ -78,12 +81,13 @@ def test_real_event_from_an_unmodeled_plugin_adds_a_caveat(ask, command, stuck, 
     assert ("scheduler-differs" in caveats(report)) is differs
 
 
+@pytest.mark.usefixtures("certain_answers")
 def test_matching_scheduler_config_removes_the_scheduler_differs_caveat(ask):
     terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "pool", "operator": "Exists"}]}]}
     args = {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
     config = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     config["profiles"] = [{"pluginConfig": [{"name": "NodeAffinity", "args": args}]}]
-    line = "explain pod/stuck -c cluster.json --strict-caveats --scheduler-config config.json"
+    line = "explain pod/stuck -c cluster.json --scheduler-config config.json"
     assert ask(line, cluster=[*HEALTHY, pending(ENFORCED)], config=config)[0] == 1
 
 
