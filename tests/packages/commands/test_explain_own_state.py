@@ -82,7 +82,7 @@ def test_pod_selector_workload_and_cluster_give_one_cause(fields):
 @pytest.mark.parametrize(("node", "code"), [("b1", 1), ("a1", 0)])
 @pytest.mark.usefixtures("certain_answers")
 def test_ready_condition_does_not_count_on_a_dead_node(arguments, node, code):
-    result = explain(f"{arguments}", down("b1"), WEB, REPLICA_SET, s.pod("one", REPLICA_SET, on=node))
+    result = explain(arguments, down("b1"), WEB, REPLICA_SET, s.pod("one", REPLICA_SET, on=node))
     assert result.exit_code == code
     assert all(item["running"]["ready"] == 1 - code for item in items(result) if item.get("running"))
 

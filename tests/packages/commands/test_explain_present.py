@@ -58,7 +58,7 @@ UNEVEN = {
 @pytest.mark.usefixtures("certain_answers")
 def test_uneven_pods_get_their_cause_and_a_tested_step(cause):
     others, spec, is_guess, step = UNEVEN[cause]
-    code, report, screen = run(f"{WEB}", [*others, *placed(TOGETHER, spec)])
+    code, report, screen = run(WEB, [*others, *placed(TOGETHER, spec)])
 
     uneven = report["running"]["uneven"]
     assert (code, uneven["cause"], uneven["guess"], "probably" in screen) == (0, cause, is_guess, is_guess)
@@ -70,7 +70,7 @@ def test_uneven_pods_get_their_cause_and_a_tested_step(cause):
 @pytest.mark.parametrize("cause", UNEVEN)
 @pytest.mark.usefixtures("certain_answers")
 def test_even_pods_raise_no_alarm(cause):
-    code, report, screen = run(f"{WEB}", [*NODES, *placed(APART * 2, UNEVEN[cause][1])])
+    code, report, screen = run(WEB, [*NODES, *placed(APART * 2, UNEVEN[cause][1])])
 
     assert (code, report["running"]["nodes"], report["running"]["uneven"]) == (0, {"a1": 2, "b1": 2}, None)
     assert screen.startswith("✓ shop/web has 4 of 4 pods ready")
@@ -265,7 +265,7 @@ def test_snapshot_keeps_the_message_of_an_eviction_unless_it_is_redacted(output)
 @pytest.mark.usefixtures("certain_answers")
 def test_missing_requests_are_noted_if_they_matter(command, spec, replicas, taken, is_noted):
     cluster = [*NODES, *placed(APART, m.pod_spec(taken), "other")]
-    code, report, _ = run(f"{command}", cluster, m.deployment("web", replicas, spec))
+    code, report, _ = run(command, cluster, m.deployment("web", replicas, spec))
 
     assert (code, "no-requests" in codes(report)) == (0, is_noted)
 

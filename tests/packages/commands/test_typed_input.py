@@ -36,7 +36,7 @@ def no_pods(report):
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate"])
 @pytest.mark.usefixtures("certain_answers")
 def test_handwritten_nodes_without_pods_are_a_note(command):
-    report = cli.ask_json(f"{command}", [node("n1")], [WEB]).report
+    report = cli.ask_json(command, [node("n1")], [WEB]).report
 
     assert (report["verdict"], no_pods(report)["weight"]) == ("yes", "note")
     assert "kubectl" not in str(report)

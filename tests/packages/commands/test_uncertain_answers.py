@@ -92,7 +92,7 @@ def test_strict_caveats_is_accepted_without_effect(cpu, options):
 def test_helpers_accept_an_uncertain_pass_but_no_error(request):
     assert cli.ask("simulate", WITHOUT_PODS, [web()]).passed
     with pytest.raises(cli.NoAnswerError):
-        cli.ask("explain", WITHOUT_PODS, [web(dnsPolicy="None")])
+        cli.ask("explain deploy/missing", WITHOUT_PODS)
     request.getfixturevalue("certain_answers")
     with pytest.raises(cli.NoAnswerError):
         cli.ask("simulate", WITHOUT_PODS, [web()])

@@ -320,7 +320,7 @@ def test_old_doubt_about_the_fail_mode_hides_no_new_one(compared, release, expec
 )
 def test_failed_node_of_a_cloud_pool_is_deleted(question, in_cloud):
     def exit_code(nodes):
-        return cli.ask(f"{question}", [*KINDS, *nodes, *STORE, *WEB], exit_codes=cli.ANY_VERDICT).exit_code
+        return cli.ask(question, [*KINDS, *nodes, *STORE, *WEB], exit_codes=cli.ANY_VERDICT).exit_code
 
     assert exit_code([labeled(node, {"eks.amazonaws.com/nodegroup": "general"}) for node in NODES]) == in_cloud
     assert exit_code(NODES) == (in_cloud or 2)

@@ -127,7 +127,7 @@ def test_roles_of_one_pod_each_are_scheduled_together(command):
     job = m.manifest("kubeflow.org/v1", "PyTorchJob", "train", m.NAMESPACE, spec=spec)
 
     assert cli.ask_json(command, CLUSTER, [job]).report["items"][0]["replicas"]["preempted"] == 1
-    assert cli.ask(f"{command}", [*CLUSTER, m.node("a2")], [job]).exit_code == 0
+    assert cli.ask(command, [*CLUSTER, m.node("a2")], [job]).exit_code == 0
 
 
 @pytest.mark.parametrize("command", ["preempt", "explain"])

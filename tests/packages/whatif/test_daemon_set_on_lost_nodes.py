@@ -46,7 +46,7 @@ def test_stopped_rollout_fails(question):
 @pytest.mark.parametrize("question", QUESTIONS)
 @pytest.mark.usefixtures("certain_answers")
 def test_rollback_to_the_running_revision_passes(question):
-    assert verdict(f"{question}", cluster(generation=3)) == "yes"
+    assert verdict(question, cluster(generation=3)) == "yes"
 
 
 def test_deleted_pod_of_a_lost_node_is_no_failure_without_a_rollout():
