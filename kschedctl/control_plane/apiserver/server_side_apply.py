@@ -84,6 +84,11 @@ def apply_violations(
         yield from (doubt for doubt in doubts if doubt.flaw not in tolerated)
 
 
+def unknown_field_names(document: Mapping[str, Any]) -> list[str]:
+    """Name the fields of a manifest that no supported version has."""
+    return [_short_name(field) for field in _fields_of(document) if not field.is_known]
+
+
 def _doubts(fields: list[_ManifestField], method: ApplyMethod, *, skips_unknown_fields: bool) -> list[RuleViolation]:
     """Return the flaws whose effect depends on a version or a flag of the tool."""
     violations: list[RuleViolation] = []

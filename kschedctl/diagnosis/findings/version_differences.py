@@ -1,4 +1,4 @@
-"""Find what objects use of the things that differ in a Kubernetes version older than the simulated one."""
+"""Find what objects use of the things that differ between their Kubernetes version and the simulated one."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec, without_manifest
 from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.pod import PodSpec
-from kschedctl.products.older_kubernetes import VERSION_DIFFERENCES, VersionDifference
+from kschedctl.products.other_kubernetes import VERSION_DIFFERENCES, VersionDifference
 from kschedctl.sources.parsing.untyped_data import scalars_in
 
 

@@ -19,12 +19,12 @@ from kschedctl.diagnosis.findings.subjects import (
     NodeAutoscaling,
 )
 from kschedctl.diagnosis.findings.version_differences import differences_in_manifest, differences_in_pod
-from kschedctl.diagnosis.findings.wording import title_of
+from kschedctl.diagnosis.findings.wording import listed, title_of
 from kschedctl.errors import Place
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.manifest_spec import pod_spec_of
 from kschedctl.products.add_on_versions import ADD_ONS
-from kschedctl.products.older_kubernetes import COMPARED_VERSIONS, VersionDifference
+from kschedctl.products.other_kubernetes import NEARBY_VERSIONS, NEXT_VERSION, VersionDifference
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.parsing.untyped_data import mapping_at
@@ -45,7 +45,7 @@ UNKNOWN_VERSION = register(
     Stage.SCHEDULE,
     Weight.UNKNOWN,
     "The Kubernetes version is not supported, so the nearest one was simulated. "
-    "A note for 1.32 and 1.33, unless the input uses something that differs.",
+    "A note for 1.31 to 1.33 and 1.39, unless the input uses something that differs or is unknown.",
     "this Kubernetes version is not supported",
     _COMPARE_VERSIONS,
     excuse=Excuse.SHARED,
@@ -61,7 +61,8 @@ VERSION_ASSUMED = register(
     "version-assumed",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "The input has no version, so that of the newest kubelet was simulated. A note if that version is supported.",
+    "The input has no version, so that of the newest kubelet was simulated. "
+    "A note if that version is supported, and otherwise like `unknown-version`.",
     _DIFFERS,
     "Pass the control plane's version, which kubectl version shows, with --kubernetes-version",
     excuse=Excuse.SHARED,
@@ -77,7 +78,7 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
         if is_version(version) and not scheduler_version.matches_cluster_version(parse_version(version)):
             yield OTHER_VERSION.finding(f"the cluster runs {version}, but this result is for {scheduler_version}")
     evidence = [f"This result is for {scheduler_version}, the nearest supported version."]
-    if scheduler_version.asked in COMPARED_VERSIONS:
+    if scheduler_version.asked in NEARBY_VERSIONS:
         yield _check_of(cluster).finding(
             f"Kubernetes {scheduler_version.asked} is simulated as {scheduler_version}, so node scores may differ",
             weight=Weight.NOTE,
@@ -97,12 +98,14 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
 
 
 @runs_on(AppliedObjects)
-def manifests_on_older_version(applied: AppliedObjects) -> Iterator[Finding]:
+def manifests_on_nearby_version(applied: AppliedObjects) -> Iterator[Finding]:
     """Report the manifests that the cluster's version treats differently."""
     cluster = applied.cluster
     release = applied.release
-    if (version := cluster.scheduler.version.asked) not in COMPARED_VERSIONS or release.raw_input is None:
+    if (version := cluster.scheduler.version.asked) not in NEARBY_VERSIONS or release.raw_input is None:
         return
+    from kschedctl.control_plane.apiserver.server_side_apply import unknown_field_names  # slow to import
+
     live_keys = {workload_key(obj) for obj in cluster.objects if isinstance(obj, WORKLOAD_TYPES)}
     for document in release.raw_input.documents:
         manifest = document.data
@@ -113,13 +116,20 @@ def manifests_on_older_version(applied: AppliedObjects) -> Iterator[Finding]:
             key = user_facing_key(release.objects[document.object_indexes[-1]])
         earlier = release.base_document(manifest) if key in live_keys else None
         yield from _findings(cluster, key, differences_in_manifest(version, manifest, earlier), document.place)
+        if version == NEXT_VERSION and (names := unknown_field_names(manifest)):
+            yield _check_of(cluster).finding(
+                f"{title_of(key)} sets {listed(names)}, which is either a mistake or new in Kubernetes {version}",
+                [key],
+                place=document.place,
+                next_step=f"Look it up in the API reference of {version}, and check whether it affects scheduling",
+            )
 
 
 @runs_on(AppliedWorkloads)
-def templates_on_older_version(applied: AppliedWorkloads) -> Iterator[Finding]:
+def templates_on_nearby_version(applied: AppliedWorkloads) -> Iterator[Finding]:
     """Report the pod templates that it treats differently. It may reject one that creates no pod yet."""
     cluster = applied.manifests.cluster
-    if (version := cluster.scheduler.version.asked) not in COMPARED_VERSIONS:
+    if (version := cluster.scheduler.version.asked) not in NEARBY_VERSIONS:
         return
     for workload in applied.workloads:
         if spec := pod_spec_of(workload):
@@ -127,10 +137,10 @@ def templates_on_older_version(applied: AppliedWorkloads) -> Iterator[Finding]:
 
 
 @runs_on(CreatedPods)
-def pods_on_older_version(created: CreatedPods) -> Iterator[Finding]:
+def pods_on_nearby_version(created: CreatedPods) -> Iterator[Finding]:
     """Report the new and rescheduled pods that it treats differently."""
     cluster = created.cluster
-    if (version := cluster.scheduler.version.asked) not in COMPARED_VERSIONS:
+    if (version := cluster.scheduler.version.asked) not in NEARBY_VERSIONS:
         return
     for pod in {record.pod_class.index: record.pod for record in created.pods}.values():
         differences = differences_in_pod(version, (pod.source or pod).spec, is_rejected=bool(pod.violations))

@@ -1,11 +1,12 @@
-"""On Kubernetes 1.32 and 1.33, only what differs from 1.34 makes a verdict uncertain."""
+"""On the Kubernetes versions next to the supported ones, only what may differ makes a verdict uncertain."""
 
 import pytest
 import yaml
 
+from kschedctl.control_plane.scheduler.framework.versions import NEWEST
 from kschedctl.diagnosis.findings.version_differences import differences_in_manifest, differences_in_pod
 from kschedctl.objects.manifest_spec import ManifestPodSpec
-from kschedctl.products.older_kubernetes import COMPARED_VERSIONS, VERSION_DIFFERENCES
+from kschedctl.products.other_kubernetes import NEARBY_VERSIONS, NEXT_VERSION, VERSION_DIFFERENCES
 from tests.support import cli
 from tests.support.builders import node, pod
 from tests.support.releases import CLUSTER, OWNER, deployment, with_spec
@@ -53,6 +54,19 @@ EXAMPLES = [
         "m5.large",
     ),
     ("containers: [livenessProbe: {httpGet: {host: @}}]", "localhost", "''"),
+    ("containers: [env: [name: @]]", "'Logging:Level'", "spring.log-level_2"),
+    ("kind: Job, spec: {managedBy: @}", "kueue.x-k8s.io/multikueue", "kubernetes.io/job-controller"),
+    ("securityContext: {@: Recursive}", "seLinuxChangePolicy", "fsGroupChangePolicy"),
+    ("kind: ValidatingAdmissionPolicy, spec: {validations: [expression: '@(b)']}", "format.named", "a.format"),
+    ("schedulingGroup: @", "{podGroupName: a}", "null"),
+    ("kind: Job, spec: {scheduling: @}", "{policy: {gang: {minCount: 2}}}", "null"),
+    ("tolerations: [operator: @]", "Gt", "Exists"),
+    ("containers: [volumeMounts: [bindMountOptions: @]]", "[noexec]", "[]"),
+    ("evictionResponders: @", "[name: a]", "[]"),
+    ("kind: PersistentVolumeClaim, spec: {dataSourceRef: {@: a}}", "namespace", "name"),
+    ("hostNetwork: true, hostUsers: @", "false", "true"),
+    ("resourceClaims: @", "[{name: gpu}]", "[]"),
+    ("kind: Gateway, apiVersion: @.k8s.io/v1beta1", "networking", "gateway.networking"),
 ]
 """For each row, a pod spec or manifest, and the values of `@` with which it does and does not apply."""
 
@@ -67,9 +81,10 @@ def differences(version, text):
 @pytest.mark.parametrize(("row", "example"), list(zip(VERSION_DIFFERENCES, EXAMPLES, strict=True)))
 def test_row_applies_to_its_example_but_not_to_the_twin(row, example):
     text, differing, harmless = example
-    for version in COMPARED_VERSIONS:
+    for version in NEARBY_VERSIONS:
         assert (row in differences(version, text.replace("@", differing))) == (version in row.versions)
-        assert not differences(version, text.replace("@", harmless))
+        assert row not in differences(version, text.replace("@", harmless))
+        assert version not in row.versions or not differences(version, text.replace("@", harmless))
 
 
 def outcome(command, version, cluster, release=(), **files):
@@ -81,13 +96,29 @@ def outcome(command, version, cluster, release=(), **files):
     return result.exit_code, sum("version" in code for code in doubts)
 
 
-@pytest.mark.parametrize("version", ["1.32", "v1.33.5-eks-113cf36"])
+@pytest.mark.parametrize("version", ["1.31", "1.32", "v1.33.5-eks-113cf36"])
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain", "capacity"])
 def test_only_a_release_that_uses_a_difference_is_uncertain(command, version):
     assert outcome(command, version, CLUSTER, [deployment("web", 2)]) == (0, 0)
     assert outcome(command, version, CLUSTER, [deployment("web", 2, "99")]) == (1, 0)
     assert outcome(command, version, CLUSTER, [deployment("web", 2, **POD_LEVEL)]) == (2, 1)
     assert outcome(command, "1.34", CLUSTER, [deployment("web", 2, **POD_LEVEL)]) == (0, 0)
+
+
+def test_next_version_follows_the_newest_supported_one():
+    assert int(NEXT_VERSION.removeprefix("1.")) == int(NEWEST.minor.removeprefix("1.")) + 1
+
+
+@pytest.mark.parametrize("command", ["gate", "simulate", "explain", "capacity"])
+def test_next_version_is_uncertain_only_for_what_is_disabled_or_unknown(command):
+    assert outcome(command, "1.39", CLUSTER, [deployment("web", 2, **POD_LEVEL)]) == (0, 0)
+    assert outcome(command, "1.39", CLUSTER, [deployment("web", 2, schedulingGroup={"podGroupName": "a"})]) == (2, 1)
+    assert outcome(command, "1.39", CLUSTER, [deployment("web", 2, securityContext={"newerField": 1})]) == (2, 1)
+
+
+@pytest.mark.parametrize("version", ["1.30", "1.40"])
+def test_farther_version_is_always_uncertain(version):
+    assert outcome("gate", version, CLUSTER, [deployment("web", 2)]) == (2, 1)
 
 
 def test_template_without_pods_counts():
