@@ -24,6 +24,7 @@ from kschedctl.objects.text.phrases import duration_phrase
 from kschedctl.simulation.recorded.control_plane_health import is_unobserved, unobserved_since
 from kschedctl.simulation.recorded.records import SILENT_GRACE, SLOW_GRACE, Records, created_after
 from kschedctl.simulation.recorded.slow_starts import slow_pod_wording
+from kschedctl.simulation.recorded.young_symptoms import are_recovering
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.simulation.workloads.replicas import is_in_rollout
 from kschedctl.whatif.missing_pods import Shortfall, missing_count
@@ -46,8 +47,9 @@ def unexplained_waits(
     unready_pods = [pod for pod in pods if not is_ready(pod) and not pod.is_terminal]
     explained = {shortfall.workload for shortfall in known}
     explained.update(records.store.workload_of(pod) for pod in unready_pods if not pod.spec.node_name)
-    waits = list(_slow_pods(records, unready_pods, explained))
-    explained.update(wait.workload for wait in waits)
+    waits = {wait.workload: wait for wait in _slow_pods(records, unready_pods, explained)}
+    # A recovering pod is only a note, so it must not hide another symptom of its workload.
+    explained.update(key for key, wait in waits.items() if not are_recovering(records, wait.pods))
     for workload in records.workloads:
         if not isinstance(workload, ROLLOUT_KINDS) or namespace not in (None, workload.namespace):
             continue
@@ -56,14 +58,14 @@ def unexplained_waits(
         key = root_key(records, workload)
         if key not in explained and (wording := _controller_symptom(records, workload)):
             reason = BlockReason(Stage.HOLD, "no-progress", None, wording.reason, wording=wording)
-            waits.append(Shortfall(key, reason, missing_count(records, workload), is_certain=False))
-    return sorted(waits, key=lambda wait: wait.workload)
+            waits[key] = Shortfall(key, reason, missing_count(records, workload), is_certain=False)
+    return [waits[key] for key in sorted(waits)]
 
 
 def _slow_pods(records: Records, unready_pods: Iterable[Pod], explained: set[WorkloadKey]) -> Iterator[Shortfall]:
     pods_by_workload: dict[WorkloadKey, list[Pod]] = {}
     reasons: dict[WorkloadKey, BlockReason] = {}
-    for pod in unready_pods:
+    for pod in sorted(unready_pods, key=lambda pod: are_recovering(records, [pod])):
         key = key_of(pod) if is_static_pod(pod) else records.store.workload_of(pod)
         if key not in explained and (wording := slow_pod_wording(records, pod)):
             pods_by_workload.setdefault(key, []).append(pod)

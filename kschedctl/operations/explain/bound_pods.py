@@ -31,6 +31,7 @@ from kschedctl.simulation.pods.pod_start import MULTI_ATTACH_RULE, UNBOUND_CLAIM
 from kschedctl.simulation.pods.replacement import running_pod
 from kschedctl.simulation.recorded.records import Records
 from kschedctl.simulation.recorded.slow_starts import slow_pod_wording
+from kschedctl.simulation.recorded.young_symptoms import are_recovering
 from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.whatif.missing_pods import Shortfall, ready_and_desired
 from kschedctl.whatif.shortfall_wording import down_node_wording
@@ -156,9 +157,11 @@ class _BoundPodExplainer:
         )
 
     def slow(self, pod: Pod, summary: PodSummary, wording: Wording) -> Explanation:
-        """Report a pod that is overdue for no known reason, which makes the result uncertain."""
+        """Report a pod that is overdue for no known reason, or that has only just become unready."""
         cluster = self._cluster
-        caveat = caveat_of(waiting_finding(self._records.store.workload_of(pod), wording), cluster.allowed_caveats)
+        is_recovering = are_recovering(self._records, [pod])
+        finding = waiting_finding(self._records.store.workload_of(pod), wording, is_recovering=is_recovering)
+        caveat = caveat_of(finding, cluster.allowed_caveats)
         header = ReportHeader(cluster.scheduler_summary(None), with_caveats(cluster.summary, caveat))
         state = replace(_not_started(pod, None, self._start_rule, self._records), starting=False, wording=wording)
         return self._report(pod, state, header, summary)

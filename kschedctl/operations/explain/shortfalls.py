@@ -43,6 +43,7 @@ from kschedctl.reports.quota_increases import (
     recorded_increases,
 )
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
+from kschedctl.simulation.recorded.young_symptoms import are_recovering
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.whatif.aborted_rollouts import ROLLOUT_ABORTED, AbortedRollout, aborted_rollouts
 from kschedctl.whatif.missing_pods import Shortfall, lacks_ready_pods, ready_and_desired, unready_among
@@ -440,7 +441,12 @@ class StuckWorkloads:
         workload = shortfall.workload
         if not (shortfall.is_certain or shortfall.is_transient):
             words = shortfall.reason.wording or Wording(shortfall.reason.text)
-            finding = waiting_finding(workload, words, lacks_pods=lacks_ready_pods(self._records, shortfall))
+            finding = waiting_finding(
+                workload,
+                words,
+                lacks_pods=lacks_ready_pods(self._records, shortfall),
+                is_recovering=all(are_recovering(self._records, each.pods) for each in shortfalls),
+            )
             summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
         pods = [pod for shortfall in shortfalls for pod in shortfall.pods if not pod.is_terminating]
         pod = pod_summary(

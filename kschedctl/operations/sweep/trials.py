@@ -108,6 +108,7 @@ def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
             change_of=running_plan,
             verify_fixes=None,
             starts_at_once=True,
+            evicts=trial.expectations.evicts_pods,
         )
     except KschedError as error:
         sweep_trial = error_result(trial.axis_labels, error)

@@ -6,6 +6,7 @@ its agents. A crash or a missing image does not pass, and so counts at once.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from kschedctl.control_plane.workloads.controllers import is_recreated
@@ -44,6 +45,17 @@ def young_symptom(records: Records, pod: Pod) -> YoungSymptom | None:
         return None  # its own deadline has passed
     age = records.age(unready_since(pod) or _budget_blocked_since(records, pod), *_start_times(pod))
     return YoungSymptom(state, age) if age is not None and age <= RETRY_GRACE else None
+
+
+def are_recovering(records: Records, pods: Sequence[Pod]) -> bool:
+    """Return whether some pods are taken to become ready soon, so that their symptoms are only worth a note."""
+    return bool(pods) and all(young_symptom(records, pod) and not _is_part_of_outage(records, pod) for pod in pods)
+
+
+def _is_part_of_outage(records: Records, pod: Pod) -> bool:
+    """Replicas that all lose their readiness have a common cause, and nothing suggests that it passes."""
+    replicas = records.store.descendant_pods(records.store.workload_of(pod))
+    return pod.status.phase == "Running" and len(replicas) > 1 and not any(map(is_ready, replicas))
 
 
 def _passing_state(records: Records, pod: Pod) -> str:

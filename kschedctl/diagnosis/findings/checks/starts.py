@@ -29,6 +29,7 @@ from kschedctl.objects.times import epoch_seconds
 from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, PdbState
 from kschedctl.simulation.recorded.records import MAX_AGE, Records, created_after, loaded_records
 from kschedctl.simulation.recorded.slow_starts import slow_pod_wording
+from kschedctl.simulation.recorded.young_symptoms import are_recovering
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.state.api_state import TERMINATION_GRACE
 from kschedctl.sources.parsing.untyped_data import mapping_at
@@ -64,7 +65,12 @@ def workloads_that_wait(settled: SettledCluster) -> Iterator[Finding]:
         records = loaded_records(settled.result.session.autoscaling.loaded)
         for shortfall in doubts_about_present(settled.result):
             words = shortfall.reason.wording or Wording(shortfall.reason.text)
-            yield waiting_finding(shortfall.workload, words, lacks_pods=lacks_ready_pods(records, shortfall))
+            yield waiting_finding(
+                shortfall.workload,
+                words,
+                lacks_pods=lacks_ready_pods(records, shortfall),
+                is_recovering=are_recovering(records, shortfall.pods),
+            )
 
 
 @runs_on(SettledCluster)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight
+from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, unknown_if
 from kschedctl.diagnosis.findings.registry import register
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.simulation.stages import Stage
@@ -13,7 +13,7 @@ WORKLOAD_WAITING = register(
     Stage.HOLD,
     Weight.UNKNOWN,
     "A workload lacks ready pods or its rollout does not move, and the input does not show whether that is "
-    "intended or temporary.",
+    "intended or temporary. A note for a pod that has been unready or throttled for under two minutes.",
     "{} lacks pods",
     "Check in the workload's status and Events whether the wait is intended",
     excuse=Excuse.SHARED,
@@ -21,13 +21,16 @@ WORKLOAD_WAITING = register(
 """Reported by `explain` and a simulation without changes, and for changes that count on such pods."""
 
 
-def waiting_finding(workload: WorkloadKey, words: Wording, *, lacks_pods: bool = True) -> Finding:
-    """Return the same unknown for `explain` and `simulate`."""
+def waiting_finding(
+    workload: WorkloadKey, words: Wording, *, lacks_pods: bool = True, is_recovering: bool = False
+) -> Finding:
+    """Return the same finding for `explain` and `simulate`."""
     state = "lacks pods" if lacks_pods and workload.kind != "Pod" else "is waiting"
     return WORKLOAD_WAITING.finding(
         f"{workload.in_words} {state} because {words.reason}",
         [workload],
-        evidence=[*words.evidence, "That may be intended or temporary."],
+        weight=unknown_if(not is_recovering),
+        evidence=[*words.evidence, "That usually passes." if is_recovering else "That may be intended or temporary."],
         next_step=words.advice,
         commands=words.commands,
     )

@@ -16,6 +16,7 @@ from kschedctl.reports.explain.present_model import OwnState
 from kschedctl.reports.explain.shortfalls import record_report
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.recorded.slow_starts import slow_pod_wording
+from kschedctl.simulation.recorded.young_symptoms import are_recovering
 from kschedctl.whatif.missing_pods import Shortfall
 
 
@@ -26,7 +27,8 @@ def with_pod_state(report: Explanation, cluster: Cluster, pod: Pod, shortfall: S
         return report
     if shortfall is None:
         if slow := slow_pod_wording(cluster.records, pod):
-            caveat = caveat_of(waiting_finding(key_of(pod), slow), cluster.allowed_caveats)
+            finding = waiting_finding(key_of(pod), slow, is_recovering=are_recovering(cluster.records, [pod]))
+            caveat = caveat_of(finding, cluster.allowed_caveats)
             report = replace(report, cluster=with_caveats(report.cluster, caveat))
         return replace(report, state=state)
     from kschedctl.diagnosis.causes.stages.registry import cause_of_reason  # only a failure needs these
