@@ -53,8 +53,13 @@ def are_recovering(records: Records, pods: Sequence[Pod]) -> bool:
 
 
 def _is_part_of_outage(records: Records, pod: Pod) -> bool:
-    """Replicas that all lose their readiness have a common cause, and nothing suggests that it passes."""
-    replicas = records.store.descendant_pods(records.store.workload_of(pod))
+    """Return whether a pod's workload has been unavailable for longer, or all its replicas have lost readiness."""
+    key = records.store.workload_of(pod)
+    workload = records.store.ownership.workload(key)
+    unavailable = records.condition(workload, "Available", "False") if workload is not None else None
+    if unavailable is not None and records.is_older(RETRY_GRACE, unavailable.time):
+        return True
+    replicas = records.store.descendant_pods(key)
     return pod.status.phase == "Running" and len(replicas) > 1 and not any(map(is_ready, replicas))
 
 
