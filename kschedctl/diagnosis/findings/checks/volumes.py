@@ -26,13 +26,20 @@ from kschedctl.control_plane.workloads import WorkloadKey, replica_count
 from kschedctl.control_plane.workloads.replacement_pods import is_replaced_after_termination
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Prominence, Weight, blocker_if
 from kschedctl.diagnosis.findings.registry import register, runs_on
-from kschedctl.diagnosis.findings.subjects import CreatedPods, Disruptions, PlannedNodes, SettledCluster, SinglePod
+from kschedctl.diagnosis.findings.subjects import (
+    CheckedScenario,
+    CreatedPods,
+    Disruptions,
+    PlannedNodes,
+    SettledCluster,
+    SinglePod,
+)
 from kschedctl.diagnosis.findings.wording import listed
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.patches.json_patch import add_op, to_document
-from kschedctl.objects.reporting.loss import loss_clauses, safeguard, worst_first
+from kschedctl.objects.reporting.loss import ChangeLoss, LossKind, loss_clauses, safeguard, worst_first
 from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
@@ -106,11 +113,16 @@ PVC_NOT_PROVISIONED = register(
 VOLUME_DELETED = register(
     "volume-deleted",
     Stage.APPLY,
-    Weight.NOTE,
-    "The change or the drain deletes a bound PVC: directly, or through a retention policy, a pending deletion, an "
-    "owner or a hook. Every report shows it.",
+    Weight.BLOCKER,
+    "A bound PVC is deleted: directly, or through a retention policy, a pending deletion, an owner or a hook. It "
+    "fails a gate if the release erases [data that is still needed](gate.md#erased-data). Otherwise, it is a note "
+    "that every report shows.",
+    "the release deletes {}",
+    "Keep the PVC, or first set the reclaim policy of its PV to Retain",
     prominence=Prominence.ALWAYS,
+    can_change="yes",
 )
+_DELETION_NOTE = replace(VOLUME_DELETED, weight=Weight.NOTE, summary="", next_step="", can_change="both")
 
 
 @runs_on(SettledCluster)
@@ -121,12 +133,30 @@ def deleted_volumes(settled: SettledCluster) -> Iterator[Finding]:
     result = settled.result
     if losses := worst_first(lost_claims(result.api_state, result.leaving_pods)):
         clauses = list(loss_clauses(losses))
+        yield _DELETION_NOTE.finding(
+            clauses[0], map(_claim_key, losses), evidence=map(as_sentence, clauses[1:]), next_step=safeguard(losses)
+        )
+
+
+@runs_on(CheckedScenario)
+def erased_volumes(scenario: CheckedScenario) -> Iterator[Finding]:
+    """Fail a release that erases the data of an application that goes on."""
+    from kschedctl.whatif.scenarios.erased_claims import erased_by_release  # only a gate needs it
+
+    if erased := erased_by_release(scenario.result):
+        losses = [each.loss for each in erased]
+        clauses = list(loss_clauses(losses))
         yield VOLUME_DELETED.finding(
             clauses[0],
-            [WorkloadKey("PersistentVolumeClaim", *loss.name.split("/", 1)) for loss in losses],
-            evidence=map(as_sentence, clauses[1:]),
-            next_step=safeguard(losses),
+            map(_claim_key, losses),
+            weight=blocker_if(losses[0].kind is LossKind.DATA),
+            evidence=map(as_sentence, [erased[0].evidence, *clauses[1:]]),
+            next_step=f"{safeguard(losses)}. To delete the data, pass --allow-caveat {VOLUME_DELETED.id}",
         )
+
+
+def _claim_key(loss: ChangeLoss) -> WorkloadKey:
+    return WorkloadKey("PersistentVolumeClaim", *loss.name.split("/", 1))
 
 
 @runs_on(CreatedPods)
