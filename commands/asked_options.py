@@ -128,7 +128,10 @@ def _given_options(context: Context, flag_order: Sequence[str]) -> Iterator[list
         if flag == "--strategic-patch":
             value = _without_secrets(value)
         flag = _SHORT_FLAGS.get(flag, flag)
-        yield [flag] if value is True else [flag, printable_path(str(value))]
+        if isinstance(value, bool):
+            yield [flag if value else parameter.secondary_opts[0]]
+        else:
+            yield [flag, printable_path(str(value))]
 
 
 def _as_list(value: object) -> list[Any]:
@@ -163,6 +166,8 @@ def _options_without_effect(context: Context, flags: set[str]) -> Iterator[str]:
     tries_failures = command == "check" or is_overview or plans_for_failures or "--survive" in flags
     if values.get("all_namespaces") and command not in ("explain", "preempt", "check"):
         yield f"--all-namespaces has no effect, because {command} selects no pods by namespace"
+    if "--no-autoscale" in flags and (command == "check" or is_overview):
+        yield f"--no-autoscale has no effect, because {command} always counts the nodes that replace lost ones"
     # A DaemonSet's update does not wait for a node that has just failed, if that is going to be deleted.
     may_skip_failed_node = values.get("fail_mode") == "gone" and (has_manifests or not flags.isdisjoint(_PATCH_FLAGS))
     if "--fail-mode" in flags and not (tries_failures or may_skip_failed_node) and flags.isdisjoint(_FAILURE_FLAGS):

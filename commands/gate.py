@@ -162,9 +162,9 @@ def gate(
 ) -> int:
     """Check that a release fits, or run scenario files, typically in CI.
 
-    Without a scenario, every workload of the release must complete, no pod may be preempted, and no field may be
-    misspelled. Pods of other workloads that were already pending do not count. --survive and --max-utilization add
-    to these expectations, or to those of every scenario. A scenario has only the expectations that it lists.
+    Every workload of the release must complete, no pod may be preempted, and no field may be misspelled. Pods of
+    other workloads that were already pending do not count. --survive, --max-utilization and scenarios add to these
+    expectations. A scenario can also turn one off.
     With --only-new or --base, a problem that the cluster already has counts only if the release makes it worse.
 
     --cluster, -f, -k, --base and -n apply to scenarios that do not set their own. Changes come after a scenario's.

@@ -71,6 +71,8 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
         changed_cluster = PreparedChanges(changes, (), namespace).apply_to(cluster)
         return ReportList([api.check(changed_cluster, check, observer=observer)])
     change_set = changes.change_set((), paths, namespace)
+    if call.get("noAutoscale"):
+        cluster = cluster.with_autoscaling(False)
     if tool == "simulate":
         simulation = api.SimulationQuestion(**change_set, ignore_pending=call.get("ignorePending", False))
         return ReportList([api.simulate(cluster, simulation, observer=observer)])

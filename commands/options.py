@@ -364,14 +364,14 @@ class SchedulerOptions(Struct, frozen=True):
         ),
     ] = None
     autoscale: Annotated[
-        bool,
+        bool | None,
         typer.Option(
-            "--autoscale",
+            "--autoscale/--no-autoscale",
             rich_help_panel=_AUTOSCALER_HEADING,
-            help="Count the nodes that an autoscaler would add. "
-            "Karpenter and Cluster Autoscaler are the supported ones.",
+            help="Whether to count the nodes that an autoscaler would add. By default, gate, simulate and drain "
+            "count those of Karpenter or Cluster Autoscaler, but not in the losses of --survive.",
         ),
-    ] = False
+    ] = None
     instance_types: Annotated[
         Path | None,
         typer.Option(

@@ -15,8 +15,7 @@ COMMON_FLAGS: Final[Mapping[str, str]] = {
     "check": "--cluster --namespace --selector --fail-on --baseline --label --listen --interval --output",
     "preempt": "--cluster --namespace --selector --priority --graph --dry-run --output",
     "simulate": (
-        "--cluster --filename --namespace --scale --drain --fail-domain --add-node --autoscale --save-fix --changes "
-        "--output"
+        "--cluster --filename --namespace --scale --drain --fail-domain --add-node --save-fix --changes --output"
     ),
     "drain": "--cluster --selector --replace --max-surge --platform --force --scale --add-node --output",
     "capacity": "--cluster --namespace --target --shape --headroom --since --add-node --autoscale --output",

@@ -181,8 +181,11 @@ def simulate(
             until=replay.until,
         )
         if loaded_scenario is not None:
-            from kschedctl.operations.gate.api import question_of
+            from kschedctl.operations.gate.api import question_of, with_scenario_autoscaling
 
+            autoscaling = loaded_scenario.autoscaling
+            loaded_cluster = with_scenario_autoscaling(loaded_cluster, autoscaling)
+            loaded_clusters = [with_scenario_autoscaling(each, autoscaling) for each in loaded_clusters]
             request = request.over(question_of(loaded_scenario))
         if versions is not None:
             stdin = sys.stdin.buffer.read() if "-" in (*manifest_paths, replay.arrivals) else b""

@@ -30,7 +30,7 @@ _COMMANDS_BY_WORDS: Final = {
     "validate lint": ("gate -f FILE", "check"),
     "rollout restart": (f"simulate --strategic-patch KIND/NAME='{_RESTART_PATCH}'",),
     "scale": ("simulate --scale KIND/NAME=N",),
-    "autoscale": ("simulate --autoscale", "simulate --replicas max"),
+    "autoscale": ("simulate", "simulate --replicas max"),
     "set": (f"simulate --strategic-patch KIND/NAME='{_REQUEST_PATCH}'",),
     "patch edit": ("simulate --strategic-patch KIND/NAME=JSON", "simulate -f FILE"),
     "delete": ("simulate --delete KIND/NAME", "simulate --remove-node NODE"),

@@ -420,7 +420,7 @@ class Cluster(Struct, frozen=True, dict=True):
 
     def with_autoscaling(
         self,
-        enabled: bool = True,
+        enabled: bool | None = True,
         *,
         instance_types: str | Path | InstanceTypeFile | None = None,
         node_groups: str | Path | NodeGroupFile | None = None,
@@ -428,7 +428,8 @@ class Cluster(Struct, frozen=True, dict=True):
         """Return a copy in which Karpenter or Cluster Autoscaler adds nodes for unschedulable pods.
 
         Args:
-            enabled: Whether new nodes count, as with `--autoscale`. If not, reports only preview them.
+            enabled: Whether new nodes count, as with `--autoscale` and `--no-autoscale`. If not, reports only preview
+                them. None keeps the current choice, which is at first the default of each command.
             instance_types: The file for `--instance-types`. None keeps the current one.
             node_groups: The file for `--node-groups`. None keeps the current one.
 
@@ -437,15 +438,18 @@ class Cluster(Struct, frozen=True, dict=True):
             UsageError: EC2 instance types are given for a redacted snapshot.
         """
         current_settings = self.autoscaling or AutoscalingSettings(LoadedCluster(self.objects, self.headers))
-        if enabled == current_settings.enabled and instance_types is None and node_groups is None:
-            return self
+        chosen_settings = current_settings if enabled is None else current_settings.requested(enabled)
+        if instance_types is None and node_groups is None:
+            if chosen_settings == current_settings:
+                return self
+            if chosen_settings.enabled == current_settings.enabled and "session" in vars(self):
+                return self.with_session(self.session.with_autoscaling(chosen_settings))
         loaded = current_settings.loaded
         autoscaling_settings = replace(
-            current_settings,
+            chosen_settings,
             loaded=LoadedCluster(
                 loaded.objects, self.headers, loaded.unfinished, loaded.is_at_rest, loaded.lingering, loaded.timing
             ),
-            enabled=enabled,
             instance_types=read_instance_types(instance_types) or current_settings.instance_types,
             node_groups=read_node_groups(node_groups) or current_settings.node_groups,
         )
@@ -460,6 +464,23 @@ class Cluster(Struct, frozen=True, dict=True):
 
             discover(autoscaling_settings, self.scheduler.version)  # reject a bad file even if no pod needs a node
         return replace(self, autoscaling=autoscaling_settings)
+
+    def with_detected_autoscaler(self, changes: Sequence[Change], *, skips_losses: bool = False) -> Cluster:
+        """Return a copy that counts the new nodes of an autoscaler that the input shows, unless the user has chosen.
+
+        One that is down adds no node. A request whose `changes` replace a pool states its nodes itself. With
+        `skips_losses`, the trials of node and zone losses get no new node.
+        """
+        session = self.session
+        settings = session.autoscaling
+        if settings.enabled or settings.is_declined or not session.has_autoscaler:
+            return self
+        from kschedctl.whatif.changes.replace_pool import ReplacePool  # slow to import
+
+        if any(isinstance(change, ReplacePool) for change in changes):
+            return self
+        settings = replace(settings, enabled=True, is_implied=True, skips_losses=skips_losses)
+        return self.with_session(session.with_autoscaling(settings))
 
     @property
     def can_ask_again(self) -> bool:

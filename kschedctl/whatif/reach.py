@@ -37,7 +37,7 @@ class NodeGroups:
             key: _union(nodes)
             for key, nodes in group_pairs((footprint.workload, footprint.nodes) for footprint in footprints).items()
         }
-        if any(state.api_state.autoscaling.enabled for state in states):
+        if any(state.api_state.autoscaling.is_requested or state.api_state.scale_up.nodes for state in states):
             groups = [frozenset(node.name for state in states for node in state.api_state.nodes)]
         else:
             groups = _merged({*self._nodes_by_workload.values(), *_linked_nodes(footprints)})

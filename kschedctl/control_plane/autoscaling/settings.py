@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -76,6 +77,9 @@ class AutoscalingSettings(Struct, frozen=True):
     Attributes:
         loaded: The cluster before any change.
         enabled: Whether autoscalers add nodes.
+        is_implied: Whether that is only because the input shows one.
+        skips_losses: Whether the trials of node and zone losses get no new node, since they ask for spare capacity.
+        is_declined: Whether the user has turned them off, so that no command implies them.
         instance_types: The content of `--instance-types`.
         node_groups: The content of `--node-groups`.
         max_sizes: Overrides the maximum size of node groups, to verify a suggested fix.
@@ -88,6 +92,9 @@ class AutoscalingSettings(Struct, frozen=True):
 
     loaded: LoadedCluster
     enabled: bool = False
+    is_implied: bool = False
+    skips_losses: bool = False
+    is_declined: bool = False
     instance_types: InstanceTypeFile | None = None
     node_groups: NodeGroupFile | None = None
     max_sizes: Mapping[str, int] = {}
@@ -96,6 +103,20 @@ class AutoscalingSettings(Struct, frozen=True):
     obeys_records: bool = True
     unrelated_pods: frozenset[tuple[str, str]] = frozenset()
     removed_nodes: Mapping[str, Node] = {}
+
+    @property
+    def covers_losses(self) -> bool:
+        """Whether the trials of node and zone losses get new nodes."""
+        return self.enabled and not self.skips_losses
+
+    @property
+    def is_requested(self) -> bool:
+        """Whether new nodes count because the user or a command has asked for it."""
+        return self.enabled and not self.is_implied
+
+    def requested(self, enabled: bool = True) -> AutoscalingSettings:
+        """Return the settings with `--autoscale`, or with `--no-autoscale`."""
+        return replace(self, enabled=enabled, is_implied=False, skips_losses=False, is_declined=not enabled)
 
     def is_in_failed_domain(self, labels: Mapping[str, str]) -> bool:
         """Return whether a node with these labels would be in a failed domain, where none can be added."""

@@ -542,6 +542,12 @@ class Disruptions(Subject, frozen=True):
     reach: ChangeReach | None = None
     """Set if only what a change makes worse counts."""
 
+    @property
+    def may_add_nodes(self) -> bool:
+        """Whether a trial counts the nodes that autoscalers add."""
+        settings = self.result.session.autoscaling
+        return (self.survival.is_required and settings.covers_losses) or (bool(self.drains) and settings.enabled)
+
     def nodes_of(self, drain: DrainableExpectation) -> list[Node]:
         """Return the nodes of one of `drains`. An upgrade empties all its nodes, including those that were added."""
         from kschedctl.whatif.changes.targets import find_nodes_to_drain

@@ -73,6 +73,7 @@ def simulate_in_versions(
     """Run `simulate` in two versions. `stdin` is the content for the path `-`."""
     version_reports = []
     for cluster in (cluster.with_autoscaler_changes(question.changes) for cluster in clusters):
+        cluster = question.with_default_autoscaling(cluster)
         manifest_set = PreparedSimulation.read(cluster, question, BytesIO(stdin), observer).release
         version_reports.append(simulate_with_report(cluster, question, manifest_set, observer, BytesIO(stdin)).report)
     api_differences = api_changes(manifest_set.objects, [cluster.scheduler.gates for cluster in clusters])

@@ -153,7 +153,10 @@ def _passes_with_autoscaling(cluster: Cluster, baseline: Baseline, evaluation: E
     """Check a failed scenario again with the cluster's autoscalers. Return None if that cannot help or cannot run."""
     result = evaluation.run.result
     was_previewed = evaluation.verdict.simulation.cluster.scale_up is not None or not result.pending
-    if evaluation.verdict.blockers or cluster.autoscales or not (was_previewed and result.session.has_autoscaler):
+    if evaluation.verdict.blockers or not (was_previewed and result.session.has_autoscaler):
+        return None
+    fails_loss = any(outcome.rule == "survives" and not outcome.passed for outcome in evaluation.outcomes)
+    if cluster.session.autoscaling.covers_losses or (cluster.autoscales and not fails_loss):
         return None
     autoscaled = replace(baseline, cluster=cluster.with_autoscaling())
     with optional_check(baseline.observer, "the preview with autoscaling"):

@@ -34,6 +34,7 @@ from kschedctl.operations.shared.at_rest import running_plan
 from kschedctl.operations.shared.inputs.inspectors import inspector
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation, head_of
+from kschedctl.operations.shared.inputs.unrelated_pods import with_pods_outside_release
 from kschedctl.operations.shared.orders import repeat_question
 from kschedctl.operations.simulate.rollout_notes import spread_notes, together_caveats
 from kschedctl.reports.blocked import named_workload
@@ -75,6 +76,15 @@ class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
     counts_own_pending: bool = False
     passing_work: frozenset[WorkloadKey] = frozenset()
 
+    @property
+    def is_replay(self) -> bool:
+        """Whether pods are queued on a clock."""
+        return self.replay or self.arrivals is not None
+
+    def with_default_autoscaling(self, cluster: Cluster) -> Cluster:
+        """Count a detected autoscaler, except in a replay, where its nodes would come only after the last arrival."""
+        return cluster if self.is_replay else cluster.with_detected_autoscaler(self.changes)
+
     def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:
         """Return the scheduler options, with all filter results and scores if the report includes them."""
         options = super().scheduling(base)
@@ -103,12 +113,14 @@ def simulate(
         UsageError: The target of a change was not found.
         InputError: The manifests or cluster objects are invalid.
     """
-    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    if question.replay or question.arrivals is not None:  # a replay starts at the instant of the input
+    prepared = PreparedSimulation.read(question.with_default_autoscaling(cluster), question, stdin, observer)
+    if question.is_replay:  # a replay starts at the instant of the input
         return _simulate(prepared, observer, question, stdin)
     has_change = running_plan(prepared) is not None
 
     def ask(at_rest: PreparedSimulation, progress: Observer) -> Simulation:
+        if at_rest.cluster.session.autoscaling.is_implied and question.ignore_pending and not question.changes:
+            at_rest = replace(at_rest, cluster=with_pods_outside_release(at_rest))
         return _simulate(at_rest, progress, question.with_changes_of(at_rest), stdin)
 
     return answer_as_applied(
@@ -276,7 +288,7 @@ def scheduling_options(cluster: Cluster, question: SimulationQuestion) -> Schedu
 
 
 def _replay_settings(question: SimulationQuestion, stdin: BinaryIO | None) -> ReplaySettings | None:
-    if not question.replay and question.arrivals is None:
+    if not question.is_replay:
         return None
     arrivals = () if question.arrivals is None else load_arrivals(question.arrivals, stdin)
     return ReplaySettings(arrivals, question.until)

@@ -51,6 +51,7 @@ from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import parse_entry
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.scenarios.default_expectations import with_default_expectations
 from kschedctl.whatif.scenarios.nodes_needed_and_cost import with_files_loaded
 from kschedctl.whatif.scenarios.scenario import ALL, Expectations, Scenario, ScenarioAutoscaling
 from kschedctl.whatif.sweeps.sweep_file import (
@@ -269,8 +270,11 @@ class _TrialBuilder:
             change_source = value.scenario or value
             manifests += change_source.manifests
             changes += self._parse_changes(change_source.changes, (value.scenario or base_scenario).context)
+        if scenario is not base_scenario:  # a scenario file means the same as in a gate
+            scenario = with_default_expectations(scenario, has_manifests=bool(manifests), has_changes=bool(changes))
         question = SimulationQuestion.of(
             scenario,
+            counts_own_pending=scenario.counts_own_pending and not base_scenario.ignore_pending,
             manifests=(),
             changes=changes,
             change_texts=None,

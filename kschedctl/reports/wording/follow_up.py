@@ -12,6 +12,7 @@ from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 
 _MANIFEST_FLAGS: Final = frozenset({"-f", "-k", "-R"})
 _CHANGE_FLAGS: Final = frozenset({"--changes", "--fail-mode", "--rollout", *(f"--{kind}" for kind in CHANGE_SYNTAXES)})
+_COUNT_NEW_NODES: Final = ("gate", "simulate", "drain")
 _COMMANDS_BY_FLAG: Final = {
     "--kubeconfig": (),  # It is among the options for the input, which a comment shows in part.
     "--survive": ("plan", "gate"),
@@ -54,11 +55,18 @@ def follow_up_command(
         words = words[:-2]
         options = reopened
     arguments = [*words, *(word for option in options for word in option), *further_changes, *_input_options(cluster)]
-    if cluster.scale_up and cluster.scale_up.counted and ["--autoscale"] not in options:
+    if _needs_autoscale(arguments, cluster):
         arguments.append("--autoscale")
     command = command_prefix(cluster) + shlex.join(["kschedctl", *arguments])
     is_incomplete = cluster.arguments is None and not is_about_input and (has_changes or cluster.changes)
     return f"{command} (add the same manifests and changes)" if is_incomplete else command
+
+
+def _needs_autoscale(arguments: Sequence[str], cluster: ClusterSummary) -> bool:
+    """Return whether a command lacks the new nodes of the report. The option must not reach `--survive` unasked."""
+    if not (cluster.scale_up and cluster.scale_up.counted) or arguments[0] in _COUNT_NEW_NODES:
+        return False
+    return {"--autoscale", "--no-autoscale", "--survive"}.isdisjoint(arguments)
 
 
 def object_words(kind: str, namespace: str, name: str, cluster: ClusterSummary) -> list[str]:

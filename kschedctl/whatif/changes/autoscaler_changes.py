@@ -36,7 +36,7 @@ class CountNewNodes(AutoscalerChange):
 
     def settings(self, session: Session) -> AutoscalingSettings:
         """See `AutoscalerChange.settings`."""
-        return replace(session.autoscaling, enabled=True)
+        return session.autoscaling.requested()
 
 
 @dataclass(frozen=True, slots=True)

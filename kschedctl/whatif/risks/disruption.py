@@ -175,6 +175,8 @@ class Disruption(Struct, frozen=True):
     def _lose_nodes(self, simulator: Simulator) -> None:
         api_state = simulator.api_state
         api_state.begin_trial(self)
+        if api_state.autoscaling.skips_losses:
+            api_state.autoscaling = replace(api_state.autoscaling, enabled=False)
         if self.kind is DisruptionKind.ZONE_LOSS:
             api_state.fail_domains((label_key, zone) for zone in self.targets for label_key in ZONE_KEYS)
         nodes = [node for name in self.nodes(simulator) if (node := api_state.find(Node, name))]

@@ -102,7 +102,7 @@ def _may_depend_on_mode(simulator: Simulator, pod: PodRecord, lost_domains: Cont
             constraint.when_unsatisfiable == "DoNotSchedule" and constraint.topology_key in lost_domains
             for constraint in spec.topology_spread_constraints
         )
-        or simulator.session.autoscaling.enabled
+        or simulator.session.autoscaling.covers_losses
         or _counts_stored_pods(simulator, pod.namespace)
     )
 

@@ -81,7 +81,10 @@ NO_UNREAD: Final = ExpectationType[bool](
     failure="the manifests have unknown fields or API versions",
     key="noUnread",
     description="The manifests have no unknown fields or unsupported API versions.",
-    schema={"const": True, "description": "The manifests must have no unknown fields or unsupported API versions."},
+    schema={
+        "type": "boolean",
+        "description": "The manifests must have no unknown fields or unsupported API versions. Defaults to true.",
+    },
     check=lambda _, context: [check_unknown_fields(context.release)],
     next_step="Correct these fields and API versions in the manifests",
     attributes=("no_unread",),

@@ -197,7 +197,7 @@ def _had_no_margin(reach: ChangeReach, zone: str) -> bool:
     """
     impact = reach.impact
     before = impact.before
-    if not impact.only_grows or reach.concerns_any_pod or before.api_state.autoscaling.enabled:
+    if not impact.only_grows or reach.concerns_any_pod or before.api_state.autoscaling.covers_losses:
         return False
     lost = reach.nodes.intersection(failure_domains(before.simulator, FailureUnit.ZONES).get(zone, ()))
     remaining = before.utilization_after.total(reach.nodes - lost)

@@ -23,7 +23,6 @@ from kschedctl.whatif.changes.object_changes import DefinitionPatch
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import (
     ALL,
-    MANIFEST_PODS,
     DrainableExpectation,
     Expectations,
     UpgradableExpectation,
@@ -36,7 +35,6 @@ __all__ = [
     "Scenario",
     "ScenarioAutoscaling",
     "UpgradableExpectation",
-    "cluster_scenario",
     "default_scenario",
     "load_scenarios",
     "scenario_from_document",
@@ -77,6 +75,7 @@ class Scenario(Struct, frozen=True):
         allow_caveats: The ids of the caveats that strict mode accepts.
         autoscaling: The settings for node autoscalers.
         base: The manifest paths of the base revision.
+        counts_own_pending: Keep the pending pods of the manifests in the verdict even with `ignore_pending`.
     """
 
     name: str
@@ -95,6 +94,7 @@ class Scenario(Struct, frozen=True):
     allow_caveats: tuple[str, ...] = ()
     autoscaling: ScenarioAutoscaling = ScenarioAutoscaling()
     base: tuple[str, ...] = ()
+    counts_own_pending: bool = False
 
     @property
     def rollout(self) -> RolloutMode:
@@ -160,19 +160,11 @@ def load_scenarios(paths: Sequence[str], stdin: BinaryIO | None = None) -> list[
     return scenarios
 
 
-def default_scenario(*, has_changes: bool = False) -> Scenario:
-    """Return the scenario for a gate without files. Changes such as drains also concern pods outside the release."""
-    raw_scenario = {
-        "metadata": {"name": "release"},
-        "ignorePending": True,
-        "expectations": {"schedulable": ALL if has_changes else MANIFEST_PODS, "noPreemption": True, "noUnread": True},
-    }
-    return scenario_from_document(Document(raw_scenario, DocumentPosition("", None, lambda _: None)), Path())
-
-
-def cluster_scenario() -> Scenario:
-    """Return the scenario for a gate without files, release or changes. Its caller adds the expectations."""
-    return replace(default_scenario(), name="cluster", expectations=Expectations())
+def default_scenario(name: str) -> Scenario:
+    """Return the scenario for a gate without files. Its caller adds the expectations."""
+    document = Document({"metadata": {"name": name}}, DocumentPosition("", None, lambda _: None))
+    # A release does not complete while one of its own pods stays pending, as after an attempt that got stuck.
+    return replace(scenario_from_document(document, Path()), ignore_pending=True, counts_own_pending=True)
 
 
 def scenario_schema() -> dict[str, Any]:

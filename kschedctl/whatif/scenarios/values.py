@@ -140,6 +140,7 @@ class Expectations(Struct, frozen=True):
         growth: The growth that must fit afterward.
         except_pinned: Whether `survives` lets pods stay pending that are pinned to what is lost.
         max_utilization: The percentage of each resource that may be requested in a pool.
+        tolerates_other_preemptors: Whether `no_preemption` leaves out the already pending pods of other workloads.
     """
 
     schedulable: str | tuple[str, ...] = ()
@@ -163,6 +164,17 @@ class Expectations(Struct, frozen=True):
     growth: tuple[Grow, ...] = ()
     except_pinned: bool = False
     max_utilization: Mapping[str, float] = field(default_factory=dict)
+    tolerates_other_preemptors: bool = False
+
+    @property
+    def has_losses(self) -> bool:
+        """Whether the loss of nodes or zones must be survived."""
+        return bool(self.survives_nodes or self.survives_zones)
+
+    @property
+    def sizes_nodes(self) -> bool:
+        """Whether they limit the nodes that the user must add, as `plan` would."""
+        return self.nodes_needed is not None or self.cost is not None
 
     @property
     def evicts_pods(self) -> bool:

@@ -101,13 +101,15 @@ def binding_mode_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Propose to raise the pool limits that stop a node autoscaler, and then to simply let the autoscaler add nodes.
 
-    Without `--autoscale`, a simulation ignores the nodes that an autoscaler would add. The change `CountNewNodes`
-    makes them count.
+    If the simulation that failed ignores the nodes that an autoscaler would add, the change `CountNewNodes` makes
+    them count.
     """
     if not (failures.workloads and any(result.session.has_autoscaler for result in failures.results)):
         return
     session = failures.session
     simulation, result = failures.failing[0]
+    counts_new_nodes = result.api_state.autoscaling.enabled
+    settings_with_nodes = session.autoscaling if counts_new_nodes else session.autoscaling.requested()
 
     def rerun(settings: AutoscalingSettings) -> ScaleUpOutcome:
         trials.spend(1)
@@ -115,21 +117,21 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             simulation.question.run(session.with_autoscaling(settings), trials.question.options, failures.spec)
         )
 
-    if not session.autoscaling.enabled:
+    if not counts_new_nodes:
         result = trials.result(
             simulation.question, (*failures.steps, ChangeStep(FixKind.AUTOSCALE, changes=(CountNewNodes(),)))
         )
     outcome = ScaleUpOutcome.from_simulation(result)
-    if raised := raise_limits(replace(session.autoscaling, enabled=True), outcome, rerun):
+    if raised := raise_limits(settings_with_nodes, outcome, rerun):
         raised_limits, raised_outcome = raised
         limits_by_pool = group_pairs(((limit.autoscaler, limit.pool), limit) for limit in raised_limits)
         steps = tuple(_pool_limit_step(limits, failures.steps) for limits in limits_by_pool.values())
         note = f"That adds the cost of {plural(len(raised_outcome.scale_up.nodes), 'node')}."
-        if not session.autoscaling.enabled:
+        if not counts_new_nodes:
             steps = (*steps[:-1], replace(steps[-1], changes=(*steps[-1].changes, CountNewNodes())))
         yield tuple(replace(step, consequence=note) for step in steps)
     failing_pools = node_pool_failures(loaded_records(session.autoscaling.loaded))
-    if not session.autoscaling.enabled and any(node.pool not in failing_pools for node in outcome.scale_up.nodes):
+    if not counts_new_nodes and any(node.pool not in failing_pools for node in outcome.scale_up.nodes):
         yield (autoscale_step(outcome),)
 
 

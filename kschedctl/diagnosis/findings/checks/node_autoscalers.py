@@ -176,8 +176,7 @@ def autoscalers_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
         yield AUTOSCALER_NOT_MODELED.finding(split_words(message), weight=weight)
     if disruptions.leaves_pods_pending:
         yield from _missing_node_pools(session, disruptions.cluster.gaps)
-    has_trials = disruptions.survival.is_required or disruptions.drains
-    if has_trials and session.autoscaling.enabled and session.has_autoscaler:
+    if disruptions.may_add_nodes and session.has_autoscaler:
         yield _CLOUD_CAPACITY
 
 

@@ -262,7 +262,7 @@ def _autoscaler_settings(move: PoolMove, settled: SettledCluster, before: ApiSta
     if NODE_POOL in move.members[0].metadata.labels:
         yield POOL_AUTOSCALED.finding(
             f"Karpenter chooses the types and the number of nodes in pool {move.pool}",
-            next_step="Patch the requirements of its NodePool, and simulate that with drain --autoscale",
+            next_step="Patch the requirements of its NodePool, and simulate that with drain",
         )
     elif move.added and (maximum := ScaleDownRules(before).max_size(move.members)) and len(move.nodes) > maximum:
         yield POOL_AUTOSCALED.finding(

@@ -223,8 +223,7 @@ def failures_of_scale_up(autoscaling: NodeAutoscaling) -> Iterator[Finding]:
 def failures_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
     """Check every pool, because the trials of failures and drains may grow any."""
     session = disruptions.cluster.session
-    has_trials = disruptions.survival.is_required or disruptions.drains
-    if has_trials and session.autoscaling.enabled and _may_have_failures(session):
+    if disruptions.may_add_nodes and _may_have_failures(session):
         yield from _pool_findings(session, None, session)
 
 

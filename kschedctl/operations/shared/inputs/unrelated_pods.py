@@ -22,6 +22,12 @@ def with_unrelated_pods(cluster: Cluster, is_related: Callable[[Pod], bool]) -> 
     return cluster.with_session(session.with_autoscaling(replace(session.autoscaling, unrelated_pods=unrelated)))
 
 
+def with_pods_outside_release(prepared: PreparedSimulation) -> Cluster:
+    """Tell the node autoscalers that the question is only about the namespaces of the manifests."""
+    namespaces = {obj.namespace for obj in prepared.release.objects}
+    return with_unrelated_pods(prepared.cluster, lambda pod: pod.namespace in namespaces)
+
+
 def may_be_awaited_by_drain(prepared: PreparedSimulation, pod: Pod) -> bool:
     """Return whether a drain may need a pending pod to run: for a PDB, for a release, or since it has evicted it."""
     if any(node.spec.unschedulable for node in prepared.changed.loaded.nodes):
