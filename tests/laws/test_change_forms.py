@@ -19,7 +19,7 @@ from tests.support import manifests as m
 def test_two_changes_mean_the_same_in_a_command_and_in_a_scenario_or_sweep(trial, kinds):
     changes = trial.changes(*trial.rng.sample(kinds, 2))
     first, second = as_entries(changes)
-    fields = {"manifests": ["release.json"], "autoscale": bool(trial.autoscale)}
+    fields = {"manifests": ["release.json"], "autoscale": trial.autoscale == "--autoscale"}
     simulation = ask(f"simulate -f release.json --ignore-pending {trial.autoscale}", *changes)
     scenario = write_scenario({"schedulable": "all"}, changes=[first, second], **fields)
     sweep = write_sweep({"changes": [{"name": "second", "changes": [second]}]}, changes=[first], **fields)

@@ -127,7 +127,7 @@ _TRANSITIONS = [
     ),
     Transition(_OVERSIZED, Change("right-size", {"scans": [scan("filler", _SMALL_CPU / 1000)]}), _RESIZED),
     *(Transition(_OVERSIZED, patch, _RESIZED) for patch in cpu_patches("filler", _SMALL_CPU).values()),
-    Transition(replace(_AUTOSCALED, options=""), Change("autoscale", True), _AUTOSCALED),
+    Transition(replace(_AUTOSCALED, options="--no-autoscale"), Change("autoscale", True), _AUTOSCALED),
     Transition(
         replace(_AUTOSCALED, max_new_nodes=0),
         Change("pool-limit", {"nodeGroup": node_group_name("general-a"), "maxSize": 3}),

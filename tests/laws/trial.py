@@ -61,7 +61,7 @@ class Trial:
         cluster: What cluster.json holds.
         new: The manifest in new.json, of a Deployment that the cluster lacks.
         updated: The manifest of the next revision of `web`. release.json has this, `new` or both.
-        autoscale: The option `--autoscale`, or nothing.
+        autoscale: `--autoscale` or `--no-autoscale` if the cluster has an autoscaler, since the defaults differ.
     """
 
     def __init__(self, seed: str) -> None:
@@ -71,7 +71,9 @@ class Trial:
         """Choose new inputs, and write them to the working directory."""
         rng = self.rng
         self.cluster = random_cluster(rng)
-        self.autoscale = "--autoscale" if self.cluster.autoscaler and rng.random() < 0.6 else ""
+        self.autoscale = ""
+        if self.cluster.autoscaler:
+            self.autoscale = "--autoscale" if rng.random() < 0.6 else "--no-autoscale"
         cpu = rng.choice([300, 900, 1700, 2700])
         placement = rng.choice([{}, {}, m.zone_spread("new"), m.one_per_node("new"), {"priorityClassName": "high"}])
         self.new = m.deployment("new", rng.choice([1, 2, 3]), m.pod_spec(cpu, **placement))

@@ -93,8 +93,8 @@ class Case:
 
     def run(self, *arguments: str, autoscale: bool = True) -> cli.Result:
         """Run a command once; pairings share its result."""
-        if autoscale and self.cluster.autoscaler:
-            arguments += ("--autoscale",)
+        if self.cluster.autoscaler:
+            arguments += ("--autoscale" if autoscale else "--no-autoscale",)
         if arguments not in self._results:
             self._results[arguments] = cli.run(*arguments, "-o", "json")
         return self._results[arguments]

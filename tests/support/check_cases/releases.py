@@ -275,6 +275,24 @@ CASES["apply-may-fail"] = {
     "distinct entries": (NOTHING, simulate([labeled(WEB, CHART)])),
 }
 
+
+def _renamed_claim(policy, release):
+    """Return a gate whose base revision has a bound PVC."""
+    claim = patched(CLAIM, spec={"volumeName": "pvc-data"}, status={"phase": "Bound"}, metadata={"uid": "data"})
+    volume = patched(m.zonal_volume(claim, "a"), spec={"persistentVolumeReclaimPolicy": policy})
+    cluster = [*NODES, m.storage_class(), claim, volume, *LIVE]
+    return Case("gate --base base.json", cluster, [WEB, *release], base=[WEB, CLAIM])
+
+
+RENAMED_CLAIM = patched(CLAIM, metadata={"name": "files"})
+CASES["volume-deleted"] = {
+    "renamed": (BLOCKER, _renamed_claim("Delete", [RENAMED_CLAIM])),
+    "unknown reclaim policy": (UNKNOWN, _renamed_claim(None, [RENAMED_CLAIM])),
+    "retained": (NOTE, _renamed_claim("Retain", [RENAMED_CLAIM])),
+    "removed": (NOTE, _renamed_claim("Delete", [])),
+    "kept": (NOTHING, _renamed_claim("Delete", [CLAIM, RENAMED_CLAIM])),
+}
+
 RUNNING_AGENT = running(AGENT, "a1", "b1")
 CASES["replacement-refused"] = {
     "quota below use": (BLOCKER, expect(NODE_LOSS, RUNNING_AGENT, [m.quota({"requests.cpu": "500m"})])),
