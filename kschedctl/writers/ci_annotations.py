@@ -77,7 +77,7 @@ def advice_text(scenario: ScenarioResult, report: Gate) -> str:
     """Format a scenario's diagnostic and details as plain lines. Empty for a pass that needs neither."""
     if scenario.error is not None:
         return ""
-    document = diagnosed(replace(report, scenarios=[scenario], passed=scenario.passed))
+    document = diagnosed(replace(report, scenarios=[scenario]))
     assert document.diagnostic is not None
     lines = []
     if not scenario.passed or document.diagnostic.steps:

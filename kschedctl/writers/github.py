@@ -20,7 +20,7 @@ def github_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[
     for report in map(with_safe_text, reports):
         for scenario in report.scenarios:
             yield from _annotations(scenario, advice_text(scenario, report))
-        if report.passed:
+        if report.all_scenarios_pass:
             yield f"::notice title=kschedctl gate::{_escape_data(diagnosed(report).verdict.text)}\n"
 
 

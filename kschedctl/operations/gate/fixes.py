@@ -28,7 +28,7 @@ Rerun = Callable[[Sequence[Change]], ScenarioRun]
 
 def report_with_fixes(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequence[Rerun], observer: Observer) -> Gate:
     """Return the report with its tested advice and its fixes. Each scenario has an entry in `runs` and `reruns`."""
-    if report.passed:
+    if report.all_scenarios_pass:
         results = _results_for_doubt(report, runs, reruns)
         for_doubt = results.fixes or _order_fixes(runs, reruns)
         return report_of_runs(report.scheduler, [_revised(run, results) for run in runs], for_doubt)

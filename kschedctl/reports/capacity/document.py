@@ -46,9 +46,9 @@ def documents(reports: Iterable[Capacity], context: DocumentContext) -> Iterator
 
 
 def names(reports: Iterable[Capacity]) -> Iterator[str]:
-    """Yield each node and its count per workload, for `-o name`."""
+    """Yield each node and its count per workload, for `-o name`. Only a yes has any."""
     for report in reports:
-        for node in report.nodes:
+        for node in report.nodes if report.verdict == "yes" else ():
             yield " ".join([node.name, *map(str, node.fits)])
 
 

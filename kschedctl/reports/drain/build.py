@@ -61,7 +61,8 @@ def drain_report(
         cluster=header.cluster,
         changes=list(changes),
         nodes=list(drain_result.nodes),
-        possible=drain_result.succeeds and not hanging_pods(header.cluster),
+        possible=False,  # derived from the verdict
+        completes=drain_result.succeeds and not hanging_pods(header.cluster),
         effects=drain_result.effects.value,
         waves=drain_result.waves,
         pods=[_drained_pod_report(drained_pod, failed_jobs) for drained_pod in drain_result.pods],

@@ -29,7 +29,7 @@ _MAX_TREE_PODS: Final = 500
 
 def build_charts(report: Drain) -> list[Chart]:
     """Build the charts. Nodes are labeled as drained only if the whole drain succeeds."""
-    uncounted_pods = "" if report.possible else "pods that are pending or stay on a cordoned node"
+    uncounted_pods = "" if report.succeeds else "pods that are pending or stay on a cordoned node"
     pools = pool_charts(pool_loads(report.load), uncounted_pods)
     timeline = timeline_charts(report.timeline or [], report.seconds)
     if report.upgrade:
@@ -43,7 +43,7 @@ def build_charts(report: Drain) -> list[Chart]:
     receiving = {node: f"receives {_pod_names_text(arriving, node)}" for node in arriving.keys() - drained_nodes}
     node_groups = [
         *nodes_by_problem.items(),
-        ("drained" if report.possible else "no blocker on this node", evicting),
+        ("drained" if report.succeeds else "no blocker on this node", evicting),
         ("receives pods", receiving),
     ]
     eligible = eligible_for_any_pod(report.pending)
@@ -58,7 +58,7 @@ def build_charts(report: Drain) -> list[Chart]:
 
 def _problem_nodes(report: Drain) -> dict[str, dict[str, str]]:
     """Group the nodes that cannot be drained safely by their first problem, and name the affected pods."""
-    if report.possible:
+    if report.succeeds:
         return {}
     nodes_by_problem: dict[str, dict[str, str]] = {}
     grouped_nodes: set[str] = set()

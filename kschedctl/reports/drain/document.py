@@ -27,6 +27,7 @@ from kschedctl.reports.layout.document import (
 from kschedctl.reports.layout.key_figures import count_figure, problem_figure
 from kschedctl.reports.layout.output_media import FULL_MEDIA, OutputMedium
 from kschedctl.reports.layout.table import CellKind, Column, LazyRows, NodeNames, Row, Table, TableBuilder
+from kschedctl.reports.placement_names import placement_lines
 from kschedctl.reports.scale_up.document import (
     scale_up_blocks,
     scale_up_figures,
@@ -53,8 +54,7 @@ def documents(reports: Iterable[Drain], context: DocumentContext) -> Iterator[Re
 def names(reports: Iterable[Drain]) -> Iterator[str]:
     """Yield each evicted pod and its replacement's node, for `-o name`."""
     for report in reports:
-        for pod in report.evicted:
-            yield f"{pod.full_name} {pod.placed_on or '<none>'}"
+        yield from placement_lines([(pod.full_name, pod.placed_on) for pod in report.evicted], report.verdict)
 
 
 def document(report: Drain, context: DocumentContext) -> ReportDocument:
@@ -77,9 +77,9 @@ def _screen_blocks(report: Drain) -> Iterator[Block]:
     if report.has_eviction_blocker and not report.blocked:
         return  # the simulated evictions would contradict the headline
     if report.upgrade:
-        yield FactList.from_pairs(upgrade_facts(report.upgrade if report.possible else None))
+        yield FactList.from_pairs(upgrade_facts(report.upgrade if report.succeeds else None))
         table = step_table(report.upgrade)
-        yield table if report.possible else replace(table, rows=table.rows[-_LAST_STEPS:])
+        yield table if report.succeeds else replace(table, rows=table.rows[-_LAST_STEPS:])
     elif groups := [*sentences.staying_groups(report), *sentences.eviction_groups(report)]:
         yield _waves_table(report, sorted(groups, key=lambda group: group.moves))
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Annotated, Any, Literal, Self
 
 from msgspec import field
-from msgspec.structs import replace
+from msgspec.structs import force_setattr, replace
 
 from kschedctl.objects.reporting.loss import ChangeLoss
 from kschedctl.objects.reporting.report_object import ReportObject, doc
@@ -125,9 +125,11 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied before the drain, in order.")]
     nodes: Annotated[list[str], doc("The drained nodes.")]
-    possible: Annotated[
-        bool, doc("Whether the drain completes and every replacement pod is scheduled on another node.")
-    ]
+    possible: Annotated[bool, doc("Whether the verdict is yes. Before 0.15, it was what `completes` is now.")]
+    completes: Annotated[
+        bool | None,
+        doc("Whether the simulated drain ends with every replacement pod on another node. Null before 0.15."),
+    ] = None
     effects: Annotated[
         Literal["in-flight", "immediate"],
         doc("in-flight: victims hold their resources until they terminate. immediate: they are removed at once."),
@@ -175,6 +177,16 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     ] = []
     pdb_fixes: Annotated[list[FixReport], doc("The fixes for each blocking PDB alone.")] = []
     passes_with: Annotated[PassingDrain | None, doc("Null unless further flags let the drain finish.")] = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if self.completes is not None:  # an earlier release's report stays as it was stored
+            force_setattr(self, "possible", self.verdict == "yes")
+
+    @property
+    def succeeds(self) -> bool:
+        """Whether the simulated drain completes, whatever the caveats say."""
+        return self.possible if self.completes is None else self.completes
 
     @property
     def fixes_for_question(self) -> list[FixReport]:
@@ -232,7 +244,7 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
-        return "yes" if self.possible else "undecided" if self.undecided else "no"
+        return "yes" if self.succeeds else "undecided" if self.undecided else "no"
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""

@@ -49,7 +49,7 @@ def leading_nodes(nodes: Sequence[str]) -> str:
 def verdict(report: Drain) -> str:
     """State the simulated result."""
     verb = "upgraded" if report.upgrade else "drained"
-    return f"{leading_nodes(report.nodes)} {'can be' if report.possible else 'cannot be safely'} {verb}"
+    return f"{leading_nodes(report.nodes)} {'can be' if report.succeeds else 'cannot be safely'} {verb}"
 
 
 def workload_outcome(entry: Blocked) -> str:

@@ -79,7 +79,7 @@ def drain_subject(report: Drain, answer: Answer) -> ScreenSubject:
         subject = with_upgrade_subject(subject, report, report.upgrade)
     subject = with_new_nodes_subject(subject, report.cluster)
     # What makes a drain fail matters more than what the autoscaler does.
-    is_safe = report.possible and report.verdict != "no"
+    is_safe = report.succeeds and report.verdict != "no"
     return with_scale_down_evidence(subject, report.scale_down) if is_safe else subject
 
 
@@ -96,7 +96,7 @@ def _state(report: Drain, entry: Blocked) -> str:
 
 
 def _evidence(report: Drain) -> Iterator[str]:
-    if report.possible and report.verdict != "no" and not report.upgrade:
+    if report.succeeds and report.verdict != "no" and not report.upgrade:
         count = len(report.evicted)
         timing = f" in {report.waves} waves" if report.waves > 1 else " at the same time" if count > 1 else ""
         if count:

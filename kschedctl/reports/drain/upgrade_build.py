@@ -42,7 +42,7 @@ def with_upgrade(report: Drain, simulation: UpgradeSimulation, smallest_surge: i
         ],
         total_steps=simulation.step_count,
         steps=[_step_report(step) for step in steps],
-        blocked_step=None if report.possible else len(steps),
+        blocked_step=None if report.succeeds else len(steps),
         consequence=_consequence_text(simulation),
         smallest_surge=smallest_surge,
         other_blocking_pdbs=[]

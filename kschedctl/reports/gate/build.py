@@ -91,14 +91,15 @@ def gate_report(
     blocked: Sequence[Blocked] = (),
 ) -> Gate:
     """Combine scenario results."""
-    return Gate(
+    report = Gate(
         version=__version__,
         scheduler=scheduler,
-        passed=all(scenario.passed for scenario in scenarios),
+        passed=False,
         scenarios=list(scenarios),
         fixes=_fix_reports(fixes),
         blocked_workloads=list(blocked),
     )
+    return replace(report, passed=report.verdict == "yes")
 
 
 def scenario_verdict(

@@ -37,7 +37,7 @@ _MAX_ROW_LENGTH: Final = 1_500
 def documents(reports: Iterable[Gate], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     for report in reports:
-        if report.passed and all(map(sentences.has_nothing_to_show, report.scenarios)):
+        if report.verdict == "yes" and all(map(sentences.has_nothing_to_show, report.scenarios)):
             yield ReportDocument(Headline(Tone.YES, _one_line(report, context)))
         else:
             layout = replace(frame(report, context), blocks=list(_blocks(report)), max_characters=MAX_CHARACTERS)

@@ -378,9 +378,14 @@ class Gate(DiagnosedReport, frozen=True, kw_only=True):
     kind: Annotated[Literal["Gate"], doc("The report kind.")] = "Gate"
     version: Annotated[str, doc("Version of kschedctl.")]
     scheduler: SchedulerSummary
-    passed: Annotated[bool, doc("Whether every scenario passed.")]
+    passed: Annotated[bool, doc("Whether the verdict is yes. Before 0.15, also if a pass was uncertain.")]
     scenarios: Annotated[list[ScenarioResult], doc("The scenarios, in order.")]
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
+
+    @property
+    def all_scenarios_pass(self) -> bool:
+        """Whether nothing fails. A caveat may leave that uncertain."""
+        return all(scenario.passed for scenario in self.scenarios)
 
     @property
     def failed(self) -> list[ScenarioResult]:

@@ -104,7 +104,7 @@ def verdict(report: Gate) -> str:
         return "Cannot determine whether the gate passes: some pods were not evaluated"
     if scenario_count == 1 and report.scenarios[0].is_default:
         return _release_verdict(report.scenarios[0])
-    if report.passed:
+    if report.all_scenarios_pass:
         return "1 scenario passed" if scenario_count == 1 else f"All {scenario_count} scenarios passed"
     counts_with_labels = ((len(report.failed), "failed"), (len(report.errors), "could not be run"))
     return ", ".join(

@@ -65,7 +65,7 @@ def with_gate_diagnostic(
         answer = replace(answer, caveats=[caveat for caveat in answer.caveats if caveat != doubt])
     if clusters and all(cluster.scale_up == clusters[0].scale_up for cluster in clusters):
         subject = with_new_nodes_subject(subject, clusters[0])
-    if report.passed and (margins := sentences.lost_margins_text(scenarios)):
+    if report.all_scenarios_pass and (margins := sentences.lost_margins_text(scenarios)):
         subject = replace(subject, result=f"{subject.result}, but the cluster loses {margins}")
     notes = (note for scenario in scenarios for note in _notes(scenario))
     deletions = {note for scenario in scenarios if scenario.simulation for note in deletion_notes(scenario.simulation)}
@@ -134,7 +134,7 @@ def _caveats(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Cavea
 
 def _fixes(report: Gate) -> list[FixReport]:
     """Return the fix for all scenarios, if there are several, and then those of each."""
-    if report.passed:
+    if report.all_scenarios_pass:
         # These remove a doubt. The doubt about orders states its own fix, which has no proposal.
         return [fix for fix in report.fixes if fix.proposal]
     fixes = [fix for fix in report.fixes[:1] if len(report.scenarios) > 1 and fix.steps]

@@ -75,7 +75,7 @@ class NodeExplanation(DiagnosedReport, frozen=True, kw_only=True):
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
-        if self.has_stuck_drain and not self.drain.possible:
+        if self.has_stuck_drain and not self.drain.succeeds:
             yield from self.drain.failures()
         if self.fault is not None and self.state == "unhealthy":
             yield self.fault

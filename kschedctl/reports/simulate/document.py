@@ -21,6 +21,7 @@ from kschedctl.reports.layout.document import (
 from kschedctl.reports.layout.output_media import FULL_MEDIA, SHORT_ROW_LIMITS, OutputMedium
 from kschedctl.reports.layout.placeholders import node_placeholder
 from kschedctl.reports.layout.table import CellKind, Column, LazyRows, NodeNames, Row, Table
+from kschedctl.reports.placement_names import placement_lines
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
 from kschedctl.reports.simulate import queue_statistics, sentences
 from kschedctl.reports.simulate.allocation import allocation_table
@@ -64,8 +65,7 @@ def documents(reports: Iterable[Simulation], context: DocumentContext) -> Iterat
 def names(reports: Iterable[Simulation]) -> Iterator[str]:
     """Yield each pod and its node, for `-o name`."""
     for report in reports:
-        for pod in report.pods:
-            yield f"{pod.namespace}/{pod.name} {pod.node or '<none>'}"
+        yield from placement_lines([(f"{pod.namespace}/{pod.name}", pod.node) for pod in report.pods], report.verdict)
 
 
 def document(report: Simulation, context: DocumentContext) -> ReportDocument:

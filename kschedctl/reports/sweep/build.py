@@ -31,7 +31,7 @@ def sweep_report(
         for trial in trials
     ]
     caveats = dict.fromkeys(caveat for trial in trials for caveat in trial.caveats)
-    return SweepReport(
+    report = SweepReport(
         name=sweep_file.base_scenario.name,
         description=sweep_file.base_scenario.description,
         scheduler=scheduler,
@@ -44,7 +44,8 @@ def sweep_report(
         scenarios=scenarios,
         resumed=resumed,
         extenders=list(extenders),
-        passed=all(trial.passed for trial in trials) if trials else None,
+        passed=None,
         trials=list(trials),
         allowed_caveats=list(allowed_caveats),
     )
+    return replace(report, passed=report.verdict == "yes") if trials else report

@@ -70,7 +70,7 @@ def document(report: SweepReport, context: DocumentContext) -> ReportDocument:
         nodes=_lost_nodes(report),
     )
     report_document = with_diagnostic(report_document, sweep_subject(report), Answer.of(report), context)
-    if report.passed or report.failed:
+    if (report.trials and report.all_scenarios_pass) or report.failed:
         return report_document
     # No scenario has failed, but some or all were not run.
     tone = Tone.PLAIN if report.passed is None else Tone.MIXED
@@ -82,7 +82,7 @@ def _screen_blocks(report: SweepReport) -> Iterator[Block]:
         yield heat_map_block
     elif failed_trials := worst_first(report):
         yield _scenarios_table(report, failed_trials, with_findings=False)
-    if report.passed is not False:
+    if report.all_scenarios_pass:
         yield FactList.from_pairs(_note_rows(report), is_separate=True)
 
 

@@ -100,9 +100,14 @@ class SweepReport(DiagnosedReport, frozen=True, kw_only=True):
     scenarios: Annotated[int, doc("Number of scenarios.")]
     resumed: Annotated[int, doc("Number of scenarios taken from saved results.")]
     extenders: Annotated[list[ExtenderCost], doc("Estimated extender requests for the scenarios left to run.")]
-    passed: Annotated[bool | None, doc("Whether every scenario passed. Null if none was run.")]
+    passed: Annotated[bool | None, doc("Whether the verdict is yes. Null if no scenario was run.")]
     trials: Annotated[list[SweepTrial], doc("The results, with the last axis varying fastest. Empty with --plan.")]
     allowed_caveats: Annotated[list[str], doc("Ids of the caveats that the sweep or its scenarios accept.")] = []
+
+    @property
+    def all_scenarios_pass(self) -> bool:
+        """Whether no scenario fails or has an error. A caveat may leave that uncertain."""
+        return all(trial.passed for trial in self.trials)
 
     @property
     def failed(self) -> list[SweepTrial]:

@@ -69,7 +69,7 @@ def _count_text(report: SweepReport) -> str:
         remaining_count = report.scenarios - report.resumed
         remaining_text = f", {remaining_count} left to run" if report.resumed else ""
         return f"{scenario_count_text}{remaining_text}"
-    if report.passed:
+    if report.all_scenarios_pass:
         return "1 scenario passed" if report.scenarios == 1 else f"all {scenario_count_text} passed"
     outcome_phrases = []
     if failed_count := len(report.failed) - len(report.unevaluated):
