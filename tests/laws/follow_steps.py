@@ -4,14 +4,7 @@ Run `python -m tests.laws.follow_steps gallery recorded FOLDER`. Below a folder,
 arguments of one question on each line, which is asked in a copy of that file's folder.
 """
 
-import argparse
-import contextlib
-import io
-import os
-import random
-import re
 import sys
-import tempfile
 import traceback
 from collections import Counter
 from pathlib import Path
@@ -20,20 +13,8 @@ import msgspec
 
 from tests.laws.first_step import Outcome, follow_first_step
 from tests.laws.first_step_exceptions import EXCEPTIONS
-from tests.laws.first_step_inputs import Inputs, folder_inputs, gallery_inputs, recorded_inputs
+from tests.laws.input_runs import chosen_inputs, input_parser, isolated
 from tests.laws.screens import Screen
-
-BUILT_IN = {"gallery": gallery_inputs, "recorded": recorded_inputs}
-
-
-def chosen_inputs(options: argparse.Namespace) -> Inputs:
-    inputs: Inputs = {}
-    for source in options.sources:
-        available = BUILT_IN[source]() if source in BUILT_IN else folder_inputs(Path(source))
-        names = [name for name in available if re.search(options.match, name)]
-        random.Random(options.seed).shuffle(names)
-        inputs |= {name: available[name] for name in names[: options.sample]}
-    return inputs
 
 
 def transcript(screen: Screen) -> str:
@@ -65,27 +46,16 @@ def traits(outcome: Outcome) -> list[str]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("sources", nargs="+", metavar="SOURCE", help="gallery, recorded or a folder")
-    parser.add_argument("--match", default="", metavar="PATTERN", help="a regular expression for the names of inputs")
-    parser.add_argument("--sample", type=int, metavar="COUNT", help="how many inputs to take from each source")
-    parser.add_argument("--seed", type=int, default=0)
+    parser = input_parser(__doc__)
     parser.add_argument("--save", type=Path, metavar="FOLDER", help="write each screen and its JSON report")
     options = parser.parse_args()
-    os.environ.update(COLUMNS="80", KUBECONFIG=os.devnull)
-    os.environ.pop("KSCHEDCTL_CLUSTER", None)
     if options.save:
         options.save.mkdir(parents=True, exist_ok=True)
     counts: Counter[str] = Counter()
     for name, prepare in chosen_inputs(options).items():
         counts["inputs"] += 1
         try:
-            with (
-                tempfile.TemporaryDirectory() as directory,
-                contextlib.chdir(directory),
-                contextlib.redirect_stdout(io.StringIO()),
-                prepare() as command,
-            ):
+            with isolated(prepare) as command:
                 outcome = follow_first_step(command)
         except Exception:  # one input must not end a long run
             print(f"{name}: CRASH\n{traceback.format_exc(limit=-3)}", flush=True)
