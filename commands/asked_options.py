@@ -32,7 +32,7 @@ _REPEATED_FLAGS: Final = frozenset(
     {
         *_SHORT_FLAGS,
         *(f"--{kind}" for kind in CHANGE_SYNTAXES),
-        *("--changes", "--fail-mode", "--rollout", "--allow-caveat", "--strict-caveats"),
+        *("--changes", "--fail-mode", "--rollout", "--allow-caveat"),
         *("--kubeconfig", "--as", "--as-group", "--pod-templates", "--server-dry-run"),
         *("--scheduler-config", "--kubernetes-version", "--feature-gates", "--plugin", "--ignore-unknown-plugins"),
         *("--platform", "--no-learn-mutations", "--tie-break", "--seed", "--sampling", "--orders"),

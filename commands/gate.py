@@ -170,8 +170,8 @@ def gate(
     --cluster, -f, -k, --base and -n apply to scenarios that do not set their own. Changes come after a scenario's.
     --fail-mode and --rollout override a scenario's setting.
 
-    Exit codes: 0 all expectations are met, 1 an expectation fails or the release is blocked, 2 a scenario could not
-    run. With --strict-caveats, an uncertain result also gives 2.
+    Exit codes: 0 all expectations are met, 1 an expectation fails or the release is blocked, 2 uncertain, or a
+    scenario could not run.
     """
     from kschedctl.operations.gate.api import gate as run_gate
     from kschedctl.operations.shared.inputs.options import SimulationOptions
@@ -183,7 +183,7 @@ def gate(
 
     from .gate_arguments import cluster_glob_warnings, split_gate_arguments
     from .inputs import check_stdin, load_cluster, scheduling_options
-    from .output import display_options, exit_code, print_report, reading_time, writer_for
+    from .output import exit_code, print_report, reading_time, writer_for
     from .progress import progress_observer
     from .question_scope import QuestionScope
     from .unread_stdin import refuse_unread_manifests
@@ -250,9 +250,8 @@ def gate(
         )
     refuse_unread_manifests(context, waits=not manifests, refuses_any_data=not (manifests or files))
     save_first_fix(fix_file, gate_report.fixes)
-    allowed_caveats = display_options(report).allowed_caveats
     for output_format, file_writer, path in file_outputs:
-        file_display = DisplayOptions(width=120, now=reading_time(output_format), allowed_caveats=allowed_caveats)
+        file_display = DisplayOptions(width=120, now=reading_time(output_format))
         with open_atomic(str(path)) as file:
             file.write("".join(file_writer([gate_report], file_display)).encode())
     print_report(WRITERS, gate_report, report)

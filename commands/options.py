@@ -465,9 +465,7 @@ class HtmlOutputOptions(OutputOptions, frozen=True):
 class ReportOptions(HtmlOutputOptions, frozen=True):
     """Output options."""
 
-    strict_caveats: Annotated[
-        bool, typer.Option("--strict-caveats", help="Exit with code 2 if a caveat could change the verdict.")
-    ] = False
+    strict_caveats: Annotated[bool, typer.Option("--strict-caveats", hidden=True, help="Has no effect.")] = False
     verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Print additional notes to stderr.")] = False
     allow_caveat: Annotated[
         list[str] | None,

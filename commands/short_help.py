@@ -24,7 +24,7 @@ COMMON_FLAGS: Final[Mapping[str, str]] = {
     "sweep": "--cluster --jobs --results --resume --backend --output",
     "gate": (
         "--cluster --filename --namespace --values --release --survive --max-utilization --only-new --base "
-        "--strict-caveats --max-age --output"
+        "--allow-caveat --max-age --output"
     ),
     "render": "--output --base --repo --destination --release --namespace --values --offline",
     "mcp": "--cluster --context --kubeconfig --autoscale",

@@ -72,7 +72,7 @@ class Scenario(Struct, frozen=True):
         expectations: The expectations to check.
         document: The source document.
         ignore_pending: Keep pods that were already pending out of the verdict.
-        allow_caveats: The ids of the caveats that strict mode accepts.
+        allow_caveats: The ids of the accepted caveats.
         autoscaling: The settings for node autoscalers.
         base: The manifest paths of the base revision.
         counts_own_pending: Keep the pending pods of the manifests in the verdict even with `ignore_pending`.
