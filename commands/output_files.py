@@ -1,4 +1,4 @@
-"""The options that write files, which every command checks against its inputs before it starts."""
+"""The options that write files, which every command checks against its inputs and other files before it starts."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from kschedctl.errors import InputError, KschedError, Place, UsageError
+from kschedctl.errors import InputError, Place, UsageError, printable_path
 from kschedctl.sources.files.overwrite_guard import (
     OutputTarget,
     check_input,
@@ -35,16 +35,17 @@ def _fix_file(path: str, options: _Options) -> Iterator[OutputTarget]:
         hint = "The fix comes after all changes, so save it to the last file of --changes, or to a new one."
         yield OutputTarget("--save-fix", path, hint=hint)
     elif change_files and is_same_file(path, change_files[-1]):
-        yield OutputTarget("--save-fix", path, lambda _: True)  # reading it as --changes checks its kind
+        # Reading it as --changes checks its kind.
+        yield OutputTarget("--save-fix", path, lambda _: True, own_kinds=None)
     else:
         hint = "It writes a file for --changes, and does not edit manifests. Choose another file, such as fix.yaml."
-        yield OutputTarget("--save-fix", path, partial(_has_kind, "Changes"), hint)
+        yield OutputTarget("--save-fix", path, partial(_has_kind, "Changes"), hint, ("Changes",))
 
 
 def _report_file(argument: str, _: _Options) -> Iterator[OutputTarget]:
     format_name, _equals_sign, path = argument.partition("=")
     if path:
-        yield OutputTarget(f"--output-file {format_name}", path, partial(_has_kind, "Gate"))
+        yield OutputTarget(f"--output-file {format_name}", path, partial(_has_kind, "Gate"), own_kinds=("Gate",))
 
 
 def _snapshot_files(path: str, options: _Options) -> Iterator[OutputTarget]:
@@ -56,26 +57,29 @@ def _snapshot_files(path: str, options: _Options) -> Iterator[OutputTarget]:
     form = options.get("to")
     if path == "-":
         return
+    # Only `save_directory` knows which kinds have objects, and so which files it replaces.
+    own_kinds = None if form == "directory" else (KIND, "List")
+    target = partial(OutputTarget, "-o", own_kinds=own_kinds)
     if options["redact"]:
         hint = "Redaction cannot be undone. Write the redacted copy to another path."
         files = directory_files(path).values() if form == "directory" else [path]
-        yield from (OutputTarget("-o", file, hint=hint) for file in files)
+        yield from (target(file, hint=hint) for file in files)
     elif form == "directory":
         hint = "Choose another directory."
-        yield from (OutputTarget("-o", file, is_own_list, hint) for file in directory_files(path).values())
+        yield from (target(file, is_own_list, hint) for file in directory_files(path).values())
     elif form is None:  # the output then has the other form than the input
-        yield OutputTarget("-o", path)
+        yield target(path)
     else:
-        yield OutputTarget("-o", path, is_own_list if form == "list" else partial(_has_kind, KIND))
+        yield target(path, is_own_list if form == "list" else partial(_has_kind, KIND))
 
 
 def _recording_file(path: str, options: _Options) -> Iterator[OutputTarget]:
     if options["allow_extenders"]:
-        yield OutputTarget("--extender-recording", path)
+        yield OutputTarget("--extender-recording", path, own_kinds=("ExtenderRecording",))
 
 
-def _plain_file(flag: str, path: str, _: _Options) -> Iterator[OutputTarget]:
-    yield OutputTarget(flag, path)
+def _plain_file(flag: str, own_kinds: tuple[str, ...] | None, path: str, _: _Options) -> Iterator[OutputTarget]:
+    yield OutputTarget(flag, path, own_kinds=own_kinds)
 
 
 OUTPUT_OPTIONS: Final[Mapping[str, Callable[[str, _Options], Iterator[OutputTarget]]]] = {
@@ -83,17 +87,20 @@ OUTPUT_OPTIONS: Final[Mapping[str, Callable[[str, _Options], Iterator[OutputTarg
     "--output-file": _report_file,
     "--output": _snapshot_files,
     "--extender-recording": _recording_file,
-    **{flag: partial(_plain_file, flag) for flag in ("--graph", "--metrics-file", "--names-to", "--results")},
+    "--graph": partial(_plain_file, "--graph", ()),
+    "--metrics-file": partial(_plain_file, "--metrics-file", ()),
+    "--names-to": partial(_plain_file, "--names-to", ("names",)),
+    "--results": partial(_plain_file, "--results", None),
 }
 """What each option writes, given its value and all options. Any other parameter that takes a path is an input."""
 
 
 @contextmanager
 def guard_outputs(parameters: Sequence[Parameter], options: _Options) -> Iterator[None]:
-    """Run a command only if none of its outputs is one of its inputs.
+    """Run a command only if none of its outputs is one of its inputs, or a file that the user would miss.
 
     Raises:
-        UsageError: An output would replace an input or another output, or a path is empty.
+        UsageError: An output would replace an input, another output or such a file, or a path is empty.
         InputError: A path leads into a loop of symbolic links.
     """
     targets: list[OutputTarget] = []
@@ -110,6 +117,9 @@ def guard_outputs(parameters: Sequence[Parameter], options: _Options) -> Iterato
     with protect_inputs(targets):
         for flag, argument in inputs if replaces_files() else ():
             _check_argument(flag, argument, recursive=bool(options.get("recursive")))
+        with protect_inputs(()):  # recognizing a file reads it
+            for target in targets:
+                _check_replaceable(target)
         yield
 
 
@@ -161,15 +171,19 @@ def _check_argument(flag: str, argument: str, *, recursive: bool) -> None:
 
 def _has_kind(kind: str, path: str) -> bool:
     """Return whether a file holds only documents of one of kschedctl's own kinds."""
-    from kschedctl.sources.files.content import Input
-    from kschedctl.sources.parsing.document import parse
-    from kschedctl.sources.snapshots.snapshot import API_VERSION
+    from .existing_files import has_kind
 
-    try:
-        parsed = parse(Input(path))
-    except KschedError:
-        return False
-    types: list[object] = [part.envelope and (part.envelope.api_version, part.envelope.kind) for part in parsed.json]
-    yaml_data = (document.data for document in parsed.yaml)
-    types += (isinstance(data, dict) and (data.get("apiVersion"), data.get("kind")) for data in yaml_data)
-    return not parsed.problems and bool(types) and all(type_ == (API_VERSION, kind) for type_ in types)
+    return has_kind(kind, path)
+
+
+def _check_replaceable(target: OutputTarget) -> None:
+    if target.own_kinds is None or target.path.startswith("/dev/") or "\0" in target.path:
+        return
+    path = os.path.realpath(target.path)  # a write resolves `missing/../name` too
+    if not os.path.isfile(path) or not os.path.getsize(path):
+        return
+    from .existing_files import protected_content  # most outputs are new
+
+    if content := protected_content(path, target.own_kinds):
+        message = f"{target.flag} would overwrite {printable_path(target.path)}, which holds {content}"
+        raise UsageError(message, hint=target.hint)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from functools import reduce
@@ -10,10 +11,12 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl._version import __version__
-from kschedctl.errors import printable_path
+from kschedctl.errors import InputError, Place, printable_path
 from kschedctl.objects.kinds import kind_of
 from kschedctl.sources.applied.kept_annotations import AnnotationFilter, common_patterns
 from kschedctl.sources.files.atomic_write import open_atomic
+from kschedctl.sources.files.content import Input
+from kschedctl.sources.files.overwrite_guard import protect_inputs
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.recorded.evidence import without_irrelevant_events
 from kschedctl.sources.snapshots.completeness import skipped_directories_note
@@ -81,7 +84,22 @@ def save_name_map(original_names: Mapping[str, str], path: str) -> None:
     """Write the map from redacted to original names to a file that only its owner can read.
 
     Raises:
-        InputError: The file cannot be written.
+        InputError: The file cannot be written, or has the names of another redaction.
     """
+    with protect_inputs(()):  # it is an output, which is read only to compare it
+        earlier_names = read_name_map(path)
+    if earlier_names and earlier_names != original_names:
+        hint = "Without them, that redaction cannot be traced back. Choose another file, or delete this one."
+        raise InputError("has the names of another redaction", place=Place(path), hint=hint)
     with open_atomic(path, private=True) as file:
         file.write(msgspec.json.format(msgspec.json.encode(dict(sorted(original_names.items()))), indent=2) + b"\n")
+
+
+def read_name_map(path: str) -> dict[str, str]:
+    """Return what `save_name_map` wrote to a file. Empty if the file does not exist, or holds something else."""
+    if not os.path.isfile(path):
+        return {}
+    try:
+        return msgspec.json.decode(Input(path).read(), type=dict[str, str])
+    except (InputError, msgspec.DecodeError):
+        return {}

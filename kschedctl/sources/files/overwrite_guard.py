@@ -25,13 +25,15 @@ class OutputTarget(NamedTuple):
         flag: The option that names it.
         path: Its path.
         is_update: Returns whether the file at a path is of the kind that will be written, and so may be replaced.
-        hint: What to do if it is an input.
+        hint: What to do if it cannot be replaced.
+        own_kinds: What an earlier run of the option may have written there. None if its writer protects the file.
     """
 
     flag: str
     path: str
     is_update: Callable[[str], bool] | None = None
     hint: str = "Choose another file."
+    own_kinds: tuple[str, ...] | None = ()
 
 
 class _InputIsOutput(Exception):

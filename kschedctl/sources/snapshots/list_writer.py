@@ -59,7 +59,7 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
     The Lists that an earlier call wrote for kinds that now have no objects are removed. Other files are left alone.
 
     Raises:
-        InputError: The directory or a file cannot be written.
+        InputError: The directory or a file cannot be written, or one of those Lists would replace another file.
     """
     try:
         Path(path).mkdir(parents=True, exist_ok=True)
@@ -68,9 +68,16 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
     with replace_together():
         for type_, file_path in directory_files(path).items():
             if objects_of_kind := [obj for obj in objects if type(obj) is type_]:
+                _check_replaceable(file_path)
                 save_list(objects_of_kind, file_path, header)
             elif is_own_list(file_path):
                 remove_atomic(file_path)
+
+
+def _check_replaceable(path: str) -> None:
+    if os.path.isfile(path) and os.path.getsize(path) and not is_own_list(path):
+        message = "would be overwritten, but kschedctl did not write it"
+        raise InputError(message, place=Place(path), hint="Choose another directory.")
 
 
 def directory_files(directory: str) -> dict[type[TopLevel], str]:

@@ -325,6 +325,23 @@ def test_workflows_and_action_steps_pass_actionlint(in_tmp_path):
     assert (result.returncode, result.stdout + result.stderr) == (0, "")
 
 
+@pytest.mark.parametrize(("is_private", "exit_code"), [("true", 0), ("false", 1), ("", 1)])
+def test_snapshot_workflow_stops_unless_the_repository_is_private(is_private, exit_code):
+    workflow = yaml.safe_load((ROOT / "fixtures/ci/github-snapshot.yml").read_text())
+    guard = workflow["jobs"]["snapshot"]["steps"][0]
+    assert guard["env"] == {"IS_PRIVATE": "${{ github.event.repository.private }}"}
+    assert exit_code_of(guard["run"], IS_PRIVATE=is_private) == exit_code
+
+
+@pytest.mark.parametrize(("visibility", "exit_code"), [("private", 0), ("internal", 0), ("public", 1)])
+def test_gitlab_uploads_no_snapshot_to_a_public_project(visibility, exit_code):
+    assert exit_code_of(GITLAB["snapshot"]["script"][0], CI_PROJECT_VISIBILITY=visibility) == exit_code
+
+
+def exit_code_of(script, **variables):
+    return subprocess.run(["bash", "-ec", script], env=os.environ | variables, capture_output=True).returncode
+
+
 def test_gitlab_runs_jobs_without_rules_in_the_merge_request_pipeline():
     rules = GITLAB["workflow"]["rules"]
     assert GITLAB["scheduling"]["rules"][0] in rules[:2]

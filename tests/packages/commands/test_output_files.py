@@ -56,7 +56,7 @@ def contents():
 def assert_refused(command):
     before = contents()
     result = cli.run(*command.split(), exit_codes=[2])
-    assert (result.stdout, "would overwrite the input" in result.stderr, contents()) == ("", True, before)
+    assert (result.stdout, "would overwrite " in result.stderr, contents()) == ("", True, before)
 
 
 @pytest.mark.parametrize("flag", OUTPUT_OPTIONS)
