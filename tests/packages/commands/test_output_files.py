@@ -67,7 +67,7 @@ def test_every_output_spares_an_input_under_any_name(flag):
     for name in ("cluster.dot", "soft.dot", "hard.dot", "here/cluster.dot", "absent/../cluster.dot"):
         assert_refused(WRITERS[flag].format(name))
     Path("other.dot").touch()
-    assert cli.run(*WRITERS[flag].format("other.dot").split()).exit_code in (0, 1)
+    assert "error" not in cli.run(*WRITERS[flag].format("other.dot").split(), exit_codes=cli.ANY_VERDICT).stderr
 
 
 @pytest.mark.parametrize(
