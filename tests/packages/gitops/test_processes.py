@@ -9,7 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from kschedctl.gitops import processes
 from tests.support import cli
+from tests.support.charts import gate, write_chart
 from tests.support.gitops import CHART, application, write_checkout
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="runs sh")
@@ -54,6 +56,26 @@ def test_time_limit_names_what_hung(read_pipe, monkeypatch, line, message):
 
     assert message in " ".join(cli.run(*line.split(), exit_codes=(2,)).stderr.split())
     assert (read_pipe(), read_pipe()) == (b"\n", b"")
+
+
+@pytest.mark.parametrize("script", ["yes", "yes >&2"])
+def test_endless_output_ends_the_program(monkeypatch, script):
+    monkeypatch.setattr(processes, "MAX_OUTPUT_BYTES", 1_000_000)
+
+    with pytest.raises(processes.OutputLimitError):
+        processes.run_process(["sh", "-c", script], timeout=60)
+    assert len(processes.run_process(["sh", "-c", "yes | head -c 1000000"], timeout=60).stdout) == 1_000_000
+
+
+@pytest.mark.needs("helm")
+def test_chart_that_prints_too_much_is_an_error(in_tmp_path, monkeypatch):
+    monkeypatch.setattr(processes, "MAX_OUTPUT_BYTES", 100_000)
+    write_chart({"large": '{{ range until 2000 }}# {{ repeat 100 "a" }}\n{{ end }}'})
+
+    result = gate()
+
+    assert result.exit_code == 2
+    assert "has printed more than" in result.report["scenarios"][0]["error"]
 
 
 @pytest.mark.parametrize("name", ["SIGTERM", "SIGKILL"])
