@@ -5,18 +5,15 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
-from kschedctl.errors import KschedError, problems_of
+from kschedctl.errors import KschedError
 from kschedctl.sources.manifests.charts import add_values_hint, is_chart
 
 from .chart_options import ChartOptions, check_chart_inputs
 
 if TYPE_CHECKING:
-    from kschedctl.gitops.charts.secrecy import ValueMask
     from kschedctl.operations.cluster import Cluster
-
-R = TypeVar("R")
 
 
 class ChartInput:
@@ -33,7 +30,6 @@ class ChartInput:
     def __init__(self, paths: Sequence[str], options: ChartOptions) -> None:
         self.paths = [*paths, *options.references()]
         self._options = options.helm_options()
-        self._mask: ValueMask | None = None
         self.values_files = self._options.values_files
         self.has_chart = any(map(is_chart, self.paths))
         if not self.has_chart:
@@ -47,21 +43,15 @@ class ChartInput:
         from kschedctl.operations.gate.charts.expected import expected_release  # slow to import
 
         release = expected_release(cluster, self.paths, namespace, self._options, sys.stdin.buffer)
-        self.paths, self._mask = release.manifests, release.mask
+        self.paths = release.manifests
         return release.cluster
 
-    def masked(self, report: R) -> R:
-        """Return a report without the values that may be secret."""
-        return self._mask.masked(report) if self._mask else report
-
     @contextmanager
-    def masking_errors(self) -> Iterator[None]:
-        """Keep those values out of an error about the rendered manifests, and add the hint for misplaced values."""
+    def hinting_at_values(self) -> Iterator[None]:
+        """Add the hint for misplaced values to an error about the rendered manifests."""
         try:
             yield
         except KschedError as error:
             if self.has_chart:
                 add_values_hint(error)
-            for problem in (error, *problems_of(error)):
-                problem.message, problem.hint = self.masked((problem.message, problem.hint))
             raise

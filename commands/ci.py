@@ -24,7 +24,7 @@ from urllib.error import HTTPError
 from urllib.parse import quote
 from urllib.request import HTTPRedirectHandler, Request, build_opener
 
-from kschedctl.reports.masking import without_values
+from kschedctl.reports.quoted_values import without_values
 from kschedctl.sources.files.checkout_links import CHECKOUT_VARIABLE
 
 _OPTIONS: Final = {

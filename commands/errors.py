@@ -13,6 +13,7 @@ import typer
 
 from kschedctl.errors import KschedError, PluginError, problems_of
 from kschedctl.sources.files.atomic_write import replace_together
+from kschedctl.sources.known_secrets import remembering_secrets
 
 from .messages import print_stderr
 from .short_help import COMMON_FLAGS
@@ -39,6 +40,7 @@ _OPTIONAL_LIBRARIES: Final = {
 """Lazily imported libraries, and the feature that needs each."""
 
 
+@remembering_secrets()
 def run_guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
     """Run a command and return its exit code, reporting any exception on stderr.
 
@@ -50,7 +52,7 @@ def run_guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
             return int(command() or 0)
     except KschedError as error:
         if isinstance(error, PluginError) and "--debug" in arguments:
-            traceback.print_exc()
+            _print_traceback()
         _print_error(error)
     except typer.Abort:
         return _report_interrupt()
@@ -127,10 +129,15 @@ def _report_exhausted_resource(error: Exception) -> bool:
 
 def _report_internal_error(error: Exception, *, debug: bool) -> None:
     if debug:
-        traceback.print_exc()
+        _print_traceback()
     print_stderr(f"internal error: {type(error).__name__}: {error}", "error")
     report_hint = "please report it" if debug else "please report it with the output of --debug"
     print_stderr(f"this is a bug in kschedctl, not in your input; {report_hint}", "hint")
+
+
+def _print_traceback() -> None:
+    for line in traceback.format_exc().splitlines():
+        print_stderr(line)
 
 
 def _report_interrupt() -> int:

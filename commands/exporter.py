@@ -14,6 +14,7 @@ from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
 
 from kschedctl.errors import UsageError
 from kschedctl.reports.check.model import Check
+from kschedctl.reports.masking import masked
 from kschedctl.writers.prometheus import Gauge, Gauges, client, report_gauges
 
 from .errors import ExitCode, run_guarded
@@ -70,7 +71,7 @@ class Exporter:
         """Run the check. An error is printed, and leaves the earlier results in place."""
 
         def run() -> int:
-            self._results = report_gauges(self._run_check())
+            self._results = report_gauges(masked(self._run_check()))
             self._succeeded_at = datetime.now(UTC).timestamp()
             return 0
 

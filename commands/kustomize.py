@@ -10,7 +10,7 @@ from typing import Final
 
 from kschedctl.errors import InputError, UsageError
 from kschedctl.gitops.processes import run_process
-from kschedctl.sources.credentials import mask_credentials
+from kschedctl.sources.credentials import mask_program_output
 from kschedctl.sources.files.checkout_links import check_links, checkout_of, real_path
 from kschedctl.sources.files.content import KUSTOMIZE_PREFIX, RenderedManifests
 
@@ -48,7 +48,7 @@ def render(directory: str) -> RenderedManifests:
     stderr_lines = completed_process.stderr.decode(errors="replace").strip().splitlines()
     # They can quote any value, so they stay out of the error, which a report may repeat.
     for stderr_line in stderr_lines:
-        print_stderr(mask_credentials(stderr_line), renderer_name)
+        print_stderr(mask_program_output(stderr_line, os.path.abspath(directory)), renderer_name)
     if completed_process.returncode:
         raise InputError(
             f"`{command_text}` failed with exit code {completed_process.returncode}",

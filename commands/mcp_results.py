@@ -1,4 +1,4 @@
-"""Reduce reports to a tool result of bounded size. It leaves the machine, so it is masked like a comment."""
+"""Reduce reports to a tool result of bounded size."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
@@ -17,7 +17,7 @@ from kschedctl.reports.model import Blocked, Caveat, NoNodeGroup
 from kschedctl.reports.node.model import NodeExplanation
 from kschedctl.reports.node_overview.model import NodeOverview
 from kschedctl.reports.overview.model import CapacityOverview, Growth, PoolOverview
-from kschedctl.reports.report_list import ReportList
+from kschedctl.reports.report_list import MaskedList, ReportList
 from kschedctl.safe_text import safe_text
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.plain_text import passage_lines
@@ -31,12 +31,13 @@ _HEADLINE_ONLY: Final = DisplayOptions(width=100_000, quiet=True)
 
 def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) -> dict[str, Any]:
     """Return the verdict and the code of every blocker and unknown, with as many details as fit."""
+    reports = MaskedList(reports)
     answers = []
     risks = []
     pools = []
     refusals = list[NoNodeGroup]()
     findings = list[Caveat]()
-    for report in map(masked, reports):
+    for report in reports:
         answers.append(_part(report, "verdict", "selectedNode", "sets", "message") | _in_words(report))
         if isinstance(report, NodeExplanation):
             answers[-1] |= _part(report, "state", "node", "workloads")
@@ -47,7 +48,7 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
         refusals += (group for each in report.all_clusters() if each.scale_up for group in each.scale_up.no_node)
         if isinstance(report, CapacityOverview):
             pools += report.pools
-    summary = masked(reports.summary)
+    summary = reports.summary
     findings = list(dict.fromkeys([*findings, *summary.findings]))
     findings.sort(key=lambda finding: (not finding.is_open, not finding.blocks))  # `blocked` repeats most blockers
     answers.sort(key=lambda answer: ("unknown", "no", "yes").index(answer["verdict"]))
@@ -55,7 +56,7 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
         "verdict": summary.verdict,
         "blockers": sorted({finding.code for finding in findings if finding.blocks}),
         "unknowns": sorted({finding.code for finding in findings if finding.is_open}),
-        "cluster": {"source": shortened(", ".join(cluster.source)), "takenAt": cluster.taken_at},
+        "cluster": {"source": shortened(masked(", ".join(cluster.source))), "takenAt": cluster.taken_at},
     }
     details = {
         "answers": map(shortened, answers),
@@ -63,7 +64,7 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
         "facts": (table for entry in summary.blocked for table in _fact_tables(entry)),
         "noNewNode": (_part(group, "workloads", "reasons") for group in refusals),
         "findings": (_part(finding, "code", "weight", "message", "workloads", "nextStep") for finding in findings),
-        "fixes": map(_fix, summary.fixes, reports.summary.fixes),
+        "fixes": map(_fix, summary.fixes),
         "pools": map(_pool, pools),
         "risks": (_part(risk, "workload", "event", "effect", "targets", "likelihood", "cause") for risk in risks),
         "warnings": map(shortened, masked(list(warnings))),
@@ -93,12 +94,11 @@ def _fact_tables(entry: Blocked) -> Iterator[dict[str, Any]]:
     return ({"workload": rejected if name == "nodes" else workload, name: rows} for name, rows in tables.items())
 
 
-def _fix(fix: FixReport, unmasked: FixReport) -> dict[str, Any]:
+def _fix(fix: FixReport) -> dict[str, Any]:
     """Describe a fix. Its changes are whole or absent, because shortened or masked ones were not verified."""
     description = _part(fix, "text", "proof", "risk", "helps")
     changes = [change.entry for change in fix.changes]
-    is_intact = changes == [change.entry for change in unmasked.changes]
-    return description | {"changes": changes} if is_intact else description
+    return description | {"changes": changes} if all(changes) else description
 
 
 def _pool(pool: PoolOverview) -> dict[str, Any]:

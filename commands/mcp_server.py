@@ -17,6 +17,8 @@ from kschedctl._version import __version__
 from kschedctl.errors import KschedError, UsageError, problems_of
 from kschedctl.observer import SilentObserver
 from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.masking import masked
+from kschedctl.sources.known_secrets import remembering_secrets
 from kschedctl.sources.parsing.schema_messages import SchemaMessages, violations
 
 from .mcp_results import shortened, tool_result
@@ -34,21 +36,24 @@ def serve(load: Callable[..., Cluster], default_namespace: str | None) -> None:
     async def list_tools(*_: object) -> types.ListToolsResult:
         return types.ListToolsResult(tools=[_describe(name) for name in _DEFINITIONS["tools"]])
 
-    async def call_tool(_: object, request: types.CallToolRequestParams) -> types.CallToolResult:
-        schema = _describe(request.name).input_schema
+    async def answer_or_errors(request: types.CallToolRequestParams, schema: dict[str, Any]) -> dict[str, Any]:
         try:
             # Models often fill in the optional arguments that they do not need.
             call = {name: value for name, value in (request.arguments or {}).items() if value not in (None, "")}
             call = _with_integers(call)
             _validate(call, schema)
             call["namespace"] = call.get("namespace", "").strip() or default_namespace
-            result = await anyio.to_thread.run_sync(_answer, request.name, call, load, limiter=one_at_a_time)
+            return await anyio.to_thread.run_sync(_answer, request.name, call, load, limiter=one_at_a_time)
         except KschedError as error:
-            result = shortened(
-                {"errors": [{"message": str(problem), "hint": problem.hint} for problem in problems_of(error)]}
-            )
-        except Exception as error:  # its message is not masked, and could quote a credential
-            result = {"errors": [{"message": f"internal error in kschedctl: {type(error).__name__}"}]}
+            errors = [{"message": str(problem), "hint": problem.hint} for problem in problems_of(error)]
+            return {"errors": shortened(masked(errors))}
+        except Exception as error:  # its message can quote anything, in a form that the mask does not know
+            return {"errors": [{"message": f"internal error in kschedctl: {type(error).__name__}"}]}
+
+    async def call_tool(_: object, request: types.CallToolRequestParams) -> types.CallToolResult:
+        schema = _describe(request.name).input_schema
+        with remembering_secrets():
+            result = await answer_or_errors(request, schema)
         text = types.TextContent(text=msgspec.json.encode(result).decode())
         return types.CallToolResult(content=[text], structured_content=result, is_error="errors" in result)
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from kschedctl.reports.layout.document import DocumentContext
+from kschedctl.reports.masking import masked
 from kschedctl.writers.default_view import joint_document
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.writer_loading import Writer
@@ -19,6 +20,11 @@ def document_context(display: DisplayOptions) -> DocumentContext:
     return DocumentContext(display.now, display.registry)
 
 
+def masking(find_fixes: FixFinder) -> FixFinder:
+    """Mask the fixes for a document that the command builds itself. Mask its reports first, to learn their values."""
+    return lambda workloads: masked(find_fixes(workloads))
+
+
 def one_screen(
     write_report: Writer[Any],
     reports: Sequence[Any],
@@ -26,5 +32,5 @@ def one_screen(
     find_fixes: FixFinder,
 ) -> Iterator[str]:
     """Render the one report that the others follow from, or else a summary with the fixes for all of them."""
-    document = joint_document(reports, document_context(display), find_fixes)
+    document = joint_document(masked(reports), document_context(display), masking(find_fixes))
     return write_report(reports, display) if document is None else write_report([], display, [document])

@@ -175,7 +175,7 @@ def plan(
     release = ChartInput(candidates.paths(manifests), chart_options)
     failure_counts = {kind: spare.failures_to_survive(kind) for kind in ("nodes", "zones")}
     other_paths = [*filter(None, [prices.catalogue]), *release.paths, *release.values_files]
-    with progress_observer(report) as observer, release.masking_errors():
+    with progress_observer(report) as observer, release.hinting_at_values():
         loaded_cluster = load_cluster(
             cluster,
             scheduler,
@@ -216,7 +216,6 @@ def plan(
                 **shared_args,
             )
             plan_report = plan_nodes(loaded_cluster, plan_request, stdin=sys.stdin.buffer, observer=observer)
-    plan_report = release.masked(plan_report)
     print_report(REPORT_KINDS[plan_report.kind].writers, plan_report, report)
     save_first_fix(fix_file, plan_report.fixes)
     if report.output is Format.NAME:

@@ -18,6 +18,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.document import ReportDocument
+from kschedctl.reports.masking import masked
 from kschedctl.reports.model import NamedObject, Report
 from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.wording.header import header_line
@@ -26,7 +27,7 @@ from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import Writer
 
 from .errors import ExitCode
-from .one_screen import document_context, one_screen
+from .one_screen import document_context, masking, one_screen
 from .options import ReportOptions
 from .output import ReportedAnswers, display_options, emit_chunks
 from .pod_selection import SelectedPods
@@ -145,9 +146,9 @@ def _overviews(
         return []
     from kschedctl.reports.explain.several import overview_documents
 
-    listed, find_fixes = _for_output(stuck.outlines() if stuck else failures, find_fixes, report)
+    listed = masked(stuck.outlines() if stuck else failures)
     context = document_context(display_options(report))
-    return overview_documents(listed, context, find_fixes, is_page=report.output is Format.HTML)
+    return overview_documents(listed, context, masking(find_fixes), is_page=report.output is Format.HTML)
 
 
 def _preemption_overviews(
@@ -162,19 +163,10 @@ def _preemption_overviews(
         return []
     from kschedctl.reports.preempt.several import preemption_summary
 
-    listed, find_fixes = _for_output(list(map(outline, selection.requests)), find_fixes, report)
-    summary = preemption_summary(listed, document_context(display_options(report)), find_fixes)
+    listed = masked(list(map(outline, selection.requests)))
+    summary = preemption_summary(listed, document_context(display_options(report)), masking(find_fixes))
     has_table = summary.diagnostic is not None and summary.diagnostic.table is not None
     return [replace(summary, header_line="", changes=(), is_summary=True)] if has_table else []
-
-
-def _for_output(reports: list[A], find_fixes: FixFinder, report: ReportOptions) -> tuple[list[A], FixFinder]:
-    """Mask what a published format shows. Only the reports show which values of the fixes are rejected."""
-    if not report.output.is_published:
-        return reports, find_fixes
-    from kschedctl.reports.masking import masked
-
-    return masked(reports), lambda workloads: masked((reports, find_fixes(workloads)))[1]
 
 
 def _pending_overview(requests: Sequence[PodEvaluationRequest], headline: HeadlineBuilder) -> ReportDocument:

@@ -159,7 +159,7 @@ def simulate(
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
     has_changes = bool(scenario or replay.arrivals) or changes.has_changes
     scope = QuestionScope(candidates.namespace, manifest_paths, (), has_changes, is_cluster_wide=True, is_release=True)
-    with collect_timings(timing) as timings, progress_observer(report) as observer, release.masking_errors():
+    with collect_timings(timing) as timings, progress_observer(report) as observer, release.hinting_at_values():
         loaded_clusters = load_clusters(
             cluster,
             scheduler,
@@ -191,9 +191,7 @@ def simulate(
             stdin = sys.stdin.buffer.read() if "-" in (*manifest_paths, replay.arrivals) else b""
             version_results = simulate_in_versions((loaded_clusters[0], loaded_clusters[1]), request, stdin, observer)
             return print_version_comparison([version_results], report)
-        simulation_report = release.masked(
-            run_request(loaded_cluster, request, stdin=sys.stdin.buffer, observer=observer)
-        )
+        simulation_report = run_request(loaded_cluster, request, stdin=sys.stdin.buffer, observer=observer)
         if timings is not None:
             timings.pending = pending_by_queue(simulation_report)
     save_first_fix(fix_file, simulation_report.fixes)

@@ -22,7 +22,7 @@ from kschedctl.gitops.output import annotated_documents, file_texts, reason_of
 from kschedctl.gitops.output_directory import OutputDirectory
 from kschedctl.gitops.programs import Programs
 from kschedctl.gitops.revision import render_revision
-from kschedctl.sources.credentials import mask_credentials
+from kschedctl.sources.credentials import mask_credentials, mask_program_output
 from kschedctl.sources.files.checkout_links import real_path
 from kschedctl.sources.parsing.document import raise_all
 from kschedctl.sources.parsing.yaml import read_yaml
@@ -99,7 +99,7 @@ def _remotes(programs: Programs) -> list[str]:
 
 def _with_detail(text: str, error: RenderError | None) -> str:
     """Append an excerpt of the failed program's output."""
-    detail = " ".join(error.detail.split()) if error else ""
+    detail = " ".join(mask_program_output(error.detail, f"{text} {Path.cwd()}").split()) if error else ""
     if len(detail) > 2 * _MAX_EXCERPT:  # Helm starts with the cause, and Kustomize ends with it
         detail = f"{detail[:_MAX_EXCERPT]} ... {detail[-_MAX_EXCERPT:]}"
     return f"{text}: {detail}" if detail else text

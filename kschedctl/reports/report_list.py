@@ -14,6 +14,7 @@ from kschedctl.objects.reporting.report_object import NamedObject, ReportObject,
 from kschedctl.reports.answer_summary import SummaryField
 from kschedctl.reports.command_target import addressed, live_cluster
 from kschedctl.reports.fixes.model import FixReport
+from kschedctl.reports.masking import masked
 from kschedctl.reports.model import Blocked, BlockedList, Caveat, ClusterSummary, Verdict, VerdictName
 
 
@@ -94,3 +95,19 @@ class ReportList:
             # That fix is enough for the workload's pending pods. Only its additional replica needs a new node.
             ordered.sort(key=lambda fix: fix.kinds == ["new-node"])
         return replace(summary, fixes=distinct_fixes(ordered))
+
+
+class MaskedList(ReportList):
+    """A list as every output shows it. The list itself keeps its fixes whole, for `--save-fix`."""
+
+    def __init__(self, reports: ReportList) -> None:
+        super().__init__((), scope=reports.scope)
+        self._whole = reports
+
+    def __iter__(self) -> Iterator[Any]:
+        return map(masked, self._whole)
+
+    @cached_property
+    def summary(self) -> ListSummary:
+        """The summary. Read it after all reports."""
+        return masked(self._whole.summary)

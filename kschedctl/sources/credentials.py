@@ -24,13 +24,22 @@ _JSON_CREDENTIAL: Final = rf'(?P<name>{_NAME}(?P<quote>\\*"): ?(?P=quote))(?P<va
 _AUTHORIZATION: Final = r"""(?i)(authorization[\\"']*[:=][ \[\\"']*(?:basic|bearer|token) )[^\s"'\\\]]+"""
 _DATABASE_LOGIN: Final = r""":[^\s"']{1,256}(?=@(?:tcp[46]?|unix)\()"""
 """The password in a data source name of Go's MySQL driver, which has no scheme."""
-MAY_HAVE_CREDENTIAL: Final = rf'{_NAME}(?:=|\\+":)|(?i:authorization)|@(?:tcp|unix)'
-"""Matches the JSON encoding of any text that `mask_settings` changes."""
+_NAME_ENDINGS: Final = (b"key", b"password", b"passwd", b"pass", b"pwd", b"signature", b"secret", b"token")
+_SIGNS_OF_A_CREDENTIAL: Final = (
+    *(ending + separator for ending in _NAME_ENDINGS for separator in (b"=", b"\\")),
+    *(b"authorization", b"@tcp", b"@unix"),
+)
 _VARIABLE: Final = r"\$[{(]\w+[})]|\$[A-Z_]+\b|\$?\{\{[ .\w]+\}\}|<[-a-zA-Z_ ]+>"
 _WORD: Final = r"[a-z]{0,20}(?:[A-Z][a-z]{1,15}){0,5}[A-Z]{0,3}|[a-z]{0,3}\d{1,5}[a-zA-Z]{0,2}"
 """A word in lowercase or camel case, or a short number with a prefix or unit, such as `v1` or `512Mi`."""
+_ACRONYM: Final = "API|CIDR|CPU|DNS|FQDN|GID|GPU|GRPC|HTTP|IPC|IP|OS|PID|SE(?=L)|TCP|TLS|TTL|UID|URL|WWN"
+_AMOUNT: Final = r"-?\d{1,12}(?:[.,]\d{1,6})? ?(?i:[kmgtpe]i?b?|b|m?v?cpus?|(?:milli)?cores?|[kmg]?bytes?|\d?x?large)"
+"""A number with a unit that Kubernetes may not know, such as `512MiB` or `0.5 cores`."""
+_GENERATED_SUFFIX: Final = r"(?<=[a-z\d])-[bcdfghj-np-tv-xz24-9]{5,10}(?=-|$)"
+"""What a controller appends to a name, such as the hash of a pod template."""
 _SIGNS: Final = r"\W*|.{0,4}|@[a-z]+|(?:\d\d?\b|[A-Z]{3}\b|[-*/,? ])+"
 """An operator, a few characters or a cron schedule."""
+_FILE_OR_WORD: Final = r"(?<![-\w./])(?P<file>[-\w./]+\.(?:ya?ml|json|tpl))\b|\w+"
 _MAX_SPACES: Final = 2
 
 
@@ -54,7 +63,7 @@ def _masked_word(word: str) -> str:
 
 
 def mask_message(message: str) -> str:
-    """Mask a recorded message by the rules for published reports, so that it can be stored."""
+    """Mask a recorded message by the rules for reports, so that it can be stored."""
     message = re.sub(URL, lambda url: mask_credentials(url[0]), message)
     message = re.sub(FIELD_ERROR, lambda error: re.sub(STRING, _masked_string, error[0]), message)
     return mask_settings(message)
@@ -72,6 +81,25 @@ def mask_settings(text: str) -> str:
     return re.sub(_CREDENTIAL, _masked_credential, text)
 
 
+def may_have_credential(encoded: bytes) -> bool:
+    """Return whether `mask_settings` could change a text in some JSON. This is far quicker than its patterns."""
+    lowercase = encoded.lower()
+    return any(sign in lowercase for sign in _SIGNS_OF_A_CREDENTIAL)
+
+
+def mask_program_output(output: str, context: str) -> str:
+    """Mask each word of a program's error that reads as neither a name nor a word of `context`.
+
+    Kustomize and YAML parsers quote whole objects and lines, even those of a Secret.
+    """
+    known_words = set(re.findall(r"\w+", context))
+
+    def masked_word(match: re.Match[str]) -> str:
+        return match[0] if match["file"] or match[0] in known_words or is_harmless(match[0]) else MASK
+
+    return re.sub(_FILE_OR_WORD, masked_word, mask_settings(mask_credentials(output)))
+
+
 def mask_value(value: str) -> str:
     """Return a rejected value if it reads as a name, an amount or a variable. Otherwise keep at most its `KEY=`."""
     if is_harmless(value):
@@ -83,9 +111,10 @@ def mask_value(value: str) -> str:
 def is_harmless(value: str) -> bool:
     """Return whether a value reads as a name, an amount or a variable."""
     text = re.sub(_VARIABLE, "", value).strip()
-    words = re.split("[-_./+% ]", text.lower() if text.isupper() else text)
-    is_name = text.count(" ") <= _MAX_SPACES and all(re.fullmatch(_WORD, word) for word in words)
-    return is_name or re.fullmatch(_SIGNS, text) is not None
+    name = text.lower() if text.isupper() else re.sub(_ACRONYM, lambda match: match[0].capitalize(), text)
+    words = re.split("[-_./+% ]", re.sub(_GENERATED_SUFFIX, "", name))
+    is_name = text.count(" ") <= _MAX_SPACES and all(re.fullmatch(f"{_WORD}|{_AMOUNT}", word) for word in words)
+    return is_name or re.fullmatch(f"{_SIGNS}|{_AMOUNT}", text) is not None
 
 
 def _masked_credential(match: re.Match[str]) -> str:

@@ -14,6 +14,7 @@ from kschedctl.control_plane.scheduler.framework.configuration import (
 )
 from kschedctl.control_plane.scheduler.framework.configuration.legacy import Translation
 from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.reports.masking import masked
 from kschedctl.safe_text import escape_workflow_commands, safe_json, safe_text
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.yaml_text import yaml_text
@@ -69,7 +70,7 @@ def configuration_table(configuration: SchedulerConfiguration, display: DisplayO
         lines += ["", *_align_rows(list(_argument_rows(plugin_configs[profile.scheduler_name])), display.width)]
     for extender in configuration.extenders:
         lines += ["", f"extender {extender.url_prefix}"]
-    return escape_workflow_commands("\n".join(map(safe_text, lines)))
+    return escape_workflow_commands("\n".join(map(safe_text, masked(lines))))
 
 
 def _extension_point_rows(profile: Profile) -> Iterator[tuple[str, str]]:

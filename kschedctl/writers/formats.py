@@ -29,7 +29,7 @@ class Format(StrEnum):
 
     @property
     def is_published(self) -> bool:
-        """Whether it is meant for comments, annotations and shared pages, and so masks what may be secret."""
+        """Whether it is meant for comments, annotations and shared pages, whose readers have another kubeconfig."""
         return self in (Format.MARKDOWN, Format.HTML, Format.JUNIT, Format.SARIF, Format.GITHUB)
 
 

@@ -16,7 +16,7 @@ from kschedctl.writers.formats import DisplayOptions
 class SummarizedList:
     """Passes on reports one at a time, each with its summary. A saved report keeps the one that it has.
 
-    `publish` masks a report. The headline is then worded again, because it may shorten a value that a mask would miss.
+    `publish` prepares a report for other readers, and its headline is then worded again.
     """
 
     def __init__(

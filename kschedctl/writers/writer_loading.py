@@ -12,6 +12,8 @@ from importlib import import_module
 from types import MappingProxyType
 from typing import Any, Final, Protocol, TypeVar, cast
 
+from msgspec.structs import replace
+
 from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.safe_text import escape_workflow_commands, safe_text
 from kschedctl.writers.formats import DisplayOptions, Format
@@ -86,17 +88,21 @@ def writer_loaders(
 
 
 def _addressing_writer(load: Callable[[], Writer[Any]], output_format: Format) -> Writer[Any]:
-    """Return a writer whose commands go to the cluster that was read. Those for CI leave out what is private."""
+    """Return a writer of masked reports, whose commands go to the cluster that was read."""
     from kschedctl.reports.command_target import addressed, for_other_readers, live_cluster
-    from kschedctl.reports.report_list import ReportList
+    from kschedctl.reports.masking import masked
+    from kschedctl.reports.report_list import MaskedList, ReportList
 
     write = load()
 
     def write_addressed(
         reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()
     ) -> Iterator[str]:
-        if not isinstance(reports, ReportList):
-            reports = (addressed(report, live_cluster(report)) for report in reports)
+        if isinstance(reports, ReportList):
+            reports = MaskedList(reports)
+        else:
+            reports = (masked(addressed(report, live_cluster(report))) for report in reports)
+        above = map(masked, above)
         if output_format.is_published:
             above = map(for_other_readers, above)
             if output_format is not Format.HTML:  # a page does this itself, because it also needs their summary
@@ -108,9 +114,8 @@ def _addressing_writer(load: Callable[[], Writer[Any]], output_format: Format) -
 
 def _publishable(report: Any) -> Any:
     from kschedctl.reports.command_target import for_other_readers, live_cluster
-    from kschedctl.reports.masking import masked
 
-    return masked(for_other_readers(report) if live_cluster(report) else report)
+    return for_other_readers(report) if live_cluster(report) else report
 
 
 def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
@@ -129,7 +134,6 @@ def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
 
     def write(reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()) -> Iterator[str]:
         from kschedctl.reports.command_target import for_other_readers
-        from kschedctl.reports.masking import masked
         from kschedctl.writers.summarized_list import SummarizedList
 
         seen_reports: deque[Any] = deque()
@@ -141,9 +145,7 @@ def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
                 yield report
 
         all_documents = _all_documents(documents, recording_reports(), look, above)
-        chunks = render_chunks(
-            all_documents, look, seen_reports, lambda: masked(for_other_readers(report_list.list_keys()))
-        )
+        chunks = render_chunks(all_documents, look, seen_reports, lambda: for_other_readers(report_list.list_keys()))
         return cast("Iterator[str]", chunks)
 
     return write
@@ -155,8 +157,11 @@ def _all_documents(
     display: DisplayOptions,
     above: Iterable[ReportDocument],
 ) -> Iterator[ReportDocument]:
+    from kschedctl.reports.masking import masked
+
     yield from above
-    yield from documents(reports, DocumentContext(display.now, display.registry))
+    for document in documents(reports, DocumentContext(display.now, display.registry)):
+        yield replace(document, diagnostic=masked(document.diagnostic))  # the layout builds further commands
 
 
 def _data_writer(function_path: str) -> Writer[Any]:

@@ -36,6 +36,7 @@ from kschedctl.gitops.programs import Programs
 from kschedctl.sources.credentials import mask_credentials
 from kschedctl.sources.files.checkout_links import check_links, checkout_of, real_path
 from kschedctl.sources.files.content import RECURSIVE_SUFFIX
+from kschedctl.sources.known_secrets import hide_values
 from kschedctl.sources.manifests.charts import ChartReference, HelmRun
 
 _MAX_ERROR_LENGTH: Final = 500
@@ -75,6 +76,7 @@ class ChartClient:
         self.options = options
         self.values = values
         self.mask = mask
+        hide_values(mask)
         mask.add_values(dict(flag.split("=", 1) for flag in options.pull_flags if flag.startswith("--password=")))
         self._is_reference = isinstance(chart, ChartReference)
         self._chart = chart.removesuffix(RECURSIVE_SUFFIX)

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar
 from kschedctl.errors import printable_path
 from kschedctl.gitops.charts.values import UserValues
 from kschedctl.gitops.documents import SOURCE, Object
-from kschedctl.reports.masking import spellings
+from kschedctl.reports.quoted_values import spellings
 from kschedctl.safe_text import map_strings
 from kschedctl.sources.credentials import MASK, is_harmless, mask_credentials
 from kschedctl.sources.parsing.line_map import FieldPath
@@ -26,10 +26,21 @@ _SCHEDULING_FIELD: Final = re.compile(
     r"|hard|limits|accessModes|selector|(?:min|max)?[rR]eplicas|replicaCount|parallelism|minAvailable|maxUnavailable"
     r"|hostPort|podManagementPolicy|preemptionPolicy|volumeBindingMode|provisioner"
 )
+_SETTING: Final = re.compile(
+    r"(?:^|\s)(?:tolerations (?:key|operator|value|effect)|match(?:Expressions|Fields) (?:key|operator|values)"
+    r"|topologyKey|whenUnsatisfiable|(?:mis)?matchLabelKeys|namespaces|node(?:Affinity|Taints)Policy|accessModes"
+    r"|(?:strategy|updateStrategy)(?: type)?|limits type|podManagementPolicy|preemptionPolicy|volumeBindingMode"
+    r"|provisioner|\w*[rR]ules resources|(?:requests|limits|hard) (?:\w+\.)?(?:cpu|memory|(?:ephemeral-)?storage))$"
+)
+"""The last keys of a scheduling setting that is a word. Charts have other text under keys such as `provisioner`."""
+_QUANTITY: Final = re.compile(r"-?\d{1,5}|-?\d+(?:\.\d+)? ?(?:[a-zA-Z]{1,3}|%)|\d+\.\d+")
+_LABEL_MAPS: Final = ("labels", "nodeSelector", "matchLabels", "selector")
 _NAME_FIELD: Final = re.compile(r"apiVersion|kind|name|namespace|key|image|serviceAccount|[a-z]\w*Name")
 _VALID_NAME: Final = re.compile(r"[-\w.:/]*(@sha256:\w+)?", re.ASCII)
 _LABEL: Final = re.compile(r"[-\w.]{0,63}", re.ASCII)
 _CREDENTIAL_KEY: Final = re.compile(r"(?i)pass|pwd|secret$|token$|key$|credential|dsn|auth$")
+_CREDENTIAL_MAP: Final = re.compile(r"(?i)passw|(?:token|credential|key)s$")
+"""The key of a mapping whose keys may be the secrets, such as `apiTokens`."""
 _PLAIN_WORD: Final = re.compile(r"[A-Z]?[a-z]{0,11}|\d{0,5}")
 """What the sentences of a report may have by chance."""
 _AMOUNT: Final = re.compile(r"\d{1,4}(\.\d\d?)?([mkMGT]i?|%)")
@@ -60,6 +71,7 @@ class ValueMask:
         self.unread: list[str] = []
         self._keyed_texts: set[tuple[FieldPath, str]] = set()
         self._rendered_texts: set[str] = set()
+        self._doubtful_keys: set[str] = set()
         self._public: set[str] = set()
         self._chart_words = _words_in(_HELM_WORDS)
         self._default_words: set[str] = set()
@@ -84,7 +96,9 @@ class ValueMask:
 
     def add_values(self, data: Any, key: FieldPath = ()) -> None:
         """Hide further values, such as those that an upgrade reuses."""
-        self._keyed_texts.update((path, text) for path, value in scalars_in(data, key) for text in _printed(value))
+        for path, value in scalars_in(data, key):
+            self._keyed_texts.update((path, text) for text in _printed(value))
+            self._doubtful_keys.update(_doubtful_keys(path, value))
 
     def add_chart_text(self, texts: Iterable[str]) -> None:
         """Allow the words of a chart's templates and of the names of its files."""
@@ -106,8 +120,12 @@ class ValueMask:
         for obj in objects:
             fields = {"metadata": obj["metadata"]} if obj["kind"] in _DATA_KINDS else obj
             for path, value in scalars_in(fields):
-                if _is_public(path, str(value)):
-                    self._public.add(str(value))
+                text, last_key = str(value), str(path[-1])
+                is_amount = is_scheduling_field(path) and not isinstance(value, str)
+                if is_amount or _is_label(path, text) or _is_public(path, text):
+                    self._public.add(text)
+                    if _VALID_NAME.fullmatch(last_key) and (_is_label(path, text) or "/" in last_key):
+                        self._public.add(last_key)  # of a label or an extended resource
                 elif isinstance(value, str) and path != (SOURCE,):
                     self._rendered_texts.add(value)
                 if isinstance(key := path[-1], str) and key != SOURCE and not _VALID_NAME.fullmatch(key):
@@ -132,7 +150,8 @@ class ValueMask:
         """Yield each text that a report must not have, with the pattern that finds it."""
         public = "\n".join(self._public)
         known_words = self._chart_words | self._default_words | _words_in(public)
-        rendered = (((), text) for text in self._rendered_texts if not _words_in(text) <= known_words)
+        doubtful = self._rendered_texts | self._doubtful_keys
+        rendered = (((), text) for text in doubtful if not _words_in(text) <= known_words)
         for path, text in (*self._keyed_texts, *rendered):
             is_credential = _is_credential(path)
             if len(text) < _MIN_LENGTH or text in self._public:
@@ -148,12 +167,17 @@ class ValueMask:
             for form in (*spellings(text), _encoded(text), *(part for part in parts if len(part) >= _MIN_PART_LENGTH)):
                 yield form, ("" if is_credential else r"(?<![^\W_])") + re.escape(form)
 
+    def _is_shown(self, path: FieldPath, text: str) -> bool:
+        return _is_public(path, text) or (_is_label(path, text) and text in self._public)
+
     def masked_error(self, error: str) -> str:
         """Mask Helm's error word by word, since a template or a parser may quote a part of a value.
 
         A template can recode a value in any way, so a word also goes if it reads as neither a word nor a name.
         """
-        texts = [text for path, text in self._keyed_texts if not _is_public(path, text)]
+        texts = [text for path, text in self._keyed_texts if not self._is_shown(path, text)]
+        known_words = self._chart_words | self._default_words
+        texts += [key for key in self._doubtful_keys if not _words_in(key) <= known_words]
         texts += [decoded for text in texts if (decoded := _decoded(text))]
         words = _words_in(" ".join(texts)) - self._chart_words
         words |= {word for word in _words_in(" ".join(map(_encoded, texts))) if len(word) >= _MIN_LENGTH}
@@ -190,17 +214,37 @@ def _printed(value: Any) -> Iterator[str]:
         yield f"{digits[0]}.{digits[1:].rstrip('0')}".removesuffix(".") + f"e+{len(digits) - 1:02}"
 
 
+def _doubtful_keys(path: FieldPath, value: Any) -> Iterator[str]:
+    """Yield the keys that may be secrets themselves, also those of a mapping that is written as a text."""
+    is_in_credentials = False
+    for key in (part for part in path if isinstance(part, str)):
+        if is_in_credentials or not is_harmless(key):
+            yield key
+        is_in_credentials = bool(_CREDENTIAL_MAP.search(key))
+    if is_in_credentials and isinstance(value, str):
+        yield from re.findall(r"(?m)^\s*([^\s:]+):(?:\s|$)", value)
+
+
 def _is_credential(key: FieldPath) -> bool:
     name = str(key[-1]) if key else ""
-    return bool(_CREDENTIAL_KEY.search(name)) and not is_scheduling_field(key) and "existing" not in name.lower()
+    return bool(_CREDENTIAL_KEY.search(name)) and not _is_setting(key) and "existing" not in name.lower()
+
+
+def _is_setting(path: FieldPath) -> bool:
+    keys = " ".join(part for part in path if isinstance(part, str))
+    return is_scheduling_field(path) and _SETTING.search(keys) is not None
+
+
+def _is_label(path: FieldPath, text: str) -> bool:
+    return len(path) > 1 and path[-2] in _LABEL_MAPS and _LABEL.fullmatch(text) is not None
 
 
 def _is_public(path: FieldPath, text: str) -> bool:
     """A value that is not valid in its field may have been put there by mistake."""
-    if is_scheduling_field(path):
-        return bool(_VALID_NAME.fullmatch(text.replace(" ", "").removesuffix("%")))
-    if path[-2:-1] == ("labels",):
-        return bool(_LABEL.fullmatch(text))
+    if _is_setting(path):
+        return bool(_VALID_NAME.fullmatch(text.replace(" ", "")))
+    if is_scheduling_field(path) and _QUANTITY.fullmatch(text) and not _is_credential(path):
+        return True
     name = str(path[-1]) if path else ""
     is_name = _NAME_FIELD.fullmatch(name) and (name != "key" or "valueFrom" in path or "items" in path)
     return bool(is_name and _VALID_NAME.fullmatch(text))

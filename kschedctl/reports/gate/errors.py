@@ -6,8 +6,8 @@ from collections.abc import Collection
 
 from kschedctl.diagnosis.findings.checks.manifests import DOCUMENT_INVALID
 from kschedctl.errors import KschedError
-from kschedctl.reports.masking import without_values
 from kschedctl.reports.model import Caveat
+from kschedctl.reports.quoted_values import without_values
 from kschedctl.reports.summaries import caveat_of
 
 

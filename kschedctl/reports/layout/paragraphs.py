@@ -41,7 +41,7 @@ def closing_paragraphs(diagnostic: Diagnostic) -> Iterator[Paragraph]:
     """Yield what follows the steps."""
     if diagnostic.acceptance:
         yield Paragraph(diagnostic.acceptance)
-    if look := diagnostic.closer_look:
+    if (look := diagnostic.closer_look) and look.command:
         yield Paragraph("", f"{look.label}:", [look.command])
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kschedctl.errors import UsageError
+from kschedctl.reports.masking import masked
 from kschedctl.reports.preempt.model import Displaced, Preemption
 from kschedctl.reports.wording.sentences import subject_text
 from kschedctl.safe_text import with_safe_text
@@ -40,7 +41,7 @@ def record_preemption_graph(path: str) -> Iterator[ReportPassThrough]:
 
     def pass_through(reports: Iterable[Preemption]) -> Iterator[Preemption]:
         for report in reports:
-            _add_report(graph, with_safe_text(report))
+            _add_report(graph, with_safe_text(masked(report)))
             yield report
 
     with open_atomic(path) as graph_file:

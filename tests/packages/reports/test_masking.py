@@ -1,4 +1,4 @@
-"""The formats that people publish quote no rejected value that may be a secret."""
+"""No format quotes a rejected value that may be a secret."""
 
 import json
 from pathlib import Path
@@ -11,14 +11,17 @@ from kschedctl import Cluster
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.observer import SILENT
 from kschedctl.reports.blocked_facts import QuotedRecord
-from kschedctl.reports.masking import mask_image, mask_value, masked
-from kschedctl.sources.credentials import mask_message
+from kschedctl.reports.layout.diagnostic import StepAction
+from kschedctl.reports.masking import masked
+from kschedctl.reports.quoted_values import mask_image
+from kschedctl.sources.credentials import mask_message, mask_value
+from kschedctl.sources.known_secrets import remembering_secrets
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.pull_requests import NAMESPACE, NODES, app, job, write
 
 SECRET = "zq7Mark"
-PUBLISHED = ("markdown", "html", "github", "sarif", "junit")
+FORMATS = ("table", "wide", "json", "yaml", "markdown", "html", "github", "sarif", "junit")
 FIELDS = {
     "variable": lambda value: ({}, {"env": [{"name": f"KEY={value}"}]}),
     "image": lambda value: ({}, {"image": f"https://name:{value}@registry.example/web:1"}),
@@ -49,16 +52,16 @@ def cluster(in_tmp_path):
 @pytest.fixture
 def formats_with(run, cluster):
     def search(text, manifest):
-        outputs = [f"--output-file={name}=out.{name}" for name in (*PUBLISHED, "json")]
+        outputs = [f"--output-file={name}=out.{name}" for name in FORMATS]
         run("gate", "-c", cluster, "-f", write("web.yaml", [manifest]), *outputs)
-        return {name for name in (*PUBLISHED, "json") if text in Path(f"out.{name}").read_text()}
+        return {name for name in FORMATS if text in Path(f"out.{name}").read_text()}
 
     return search
 
 
 @pytest.mark.parametrize("field", FIELDS)
-def test_only_json_keeps_a_rejected_secret(formats_with, field):
-    assert formats_with(SECRET, mistaken(field, f"{SECRET}!")) == {"json"}
+def test_no_format_has_a_rejected_secret(formats_with, field):
+    assert formats_with(SECRET, mistaken(field, f"{SECRET}!")) == set()
 
 
 @pytest.mark.parametrize(
@@ -66,26 +69,26 @@ def test_only_json_keeps_a_rejected_secret(formats_with, field):
 )
 @pytest.mark.parametrize("field", FIELDS)
 def test_escaped_and_shortened_values_are_masked(formats_with, field, value):
-    assert formats_with(SECRET, mistaken(field, value)) == {"json"}
+    assert formats_with(SECRET, mistaken(field, value)) == set()
 
 
 def test_neighbors_of_a_rejected_annotation_are_not_shown(formats_with):
     manifest = app("web")
     manifest["metadata"]["annotations"] = {"bad key": "a", "token": SECRET}
 
-    assert formats_with(SECRET, manifest) <= {"json"}
+    assert formats_with(SECRET, manifest) == set()
 
 
 def test_part_that_a_parser_quotes_is_masked(formats_with):
     spec = {"schedule": f"* * * * {SECRET}", "jobTemplate": {"spec": job("a", m.pod_spec(1))["spec"]}}
 
-    assert formats_with(SECRET, m.manifest("batch/v1", "CronJob", "a", m.NAMESPACE, spec=spec)) == {"json"}
+    assert formats_with(SECRET, m.manifest("batch/v1", "CronJob", "a", m.NAMESPACE, spec=spec)) == set()
 
 
 def test_typo_stays_readable(formats_with):
     manifest = m.stateful_set("db", 1, m.pod_spec(1), podManagementPolicy="Paralel")
 
-    assert formats_with("Paralel", manifest) == {*PUBLISHED, "json"}
+    assert formats_with("Paralel", manifest) == set(FORMATS)
 
 
 def test_misspelled_field_is_not_masked(formats_with):
@@ -96,10 +99,10 @@ def test_misspelled_field_is_not_masked(formats_with):
 
 
 def test_workload_keeps_a_name_that_is_rejected_elsewhere(formats_with):
-    assert formats_with("oauth2-proxy", mistaken("choice", "oauth2-proxy", "oauth2-proxy")) == {*PUBLISHED, "json"}
+    assert formats_with("oauth2-proxy", mistaken("choice", "oauth2-proxy", "oauth2-proxy")) == set(FORMATS)
 
 
-@pytest.mark.parametrize("output", ["markdown", "html"])
+@pytest.mark.parametrize("output", ["table", "wide", "json", "markdown", "html"])
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 def test_other_commands_mask_too(run, cluster, command, output):
     manifests = [mistaken("image", SECRET, name) for name in ("a", "b")] + [mistaken("variable", SECRET)]
@@ -129,6 +132,10 @@ def test_image_with_a_login_is_no_placeholder(run, cluster):
         "../k8s",
         "==",
         "Not In",
+        "512MiB",
+        "m5.2xlarge",
+        "setHostnameAsFQDN",
+        "Web-7d9f8c6b5-x2x4z",
     ],
 )
 def test_harmless_value_is_kept(value):
@@ -197,6 +204,29 @@ def test_credential_is_neither_stored_nor_published(form):
     message = form.replace("VALUE", "x7Kq2Zp9")
 
     assert [mask_message(message), *masked([message])] == [form.replace("VALUE", "***")] * 2
+
+
+def test_commands_go_together_if_one_would_hold_the_mask():
+    commands = ["kubectl delete pod web", f"kubectl run web --env=PASSWORD={SECRET}"]
+    actions = [StepAction("Recreate it", commands=commands), StepAction("Delete it", commands=commands[:1])]
+
+    assert [action.commands for action in masked(actions)] == [[], commands[:1]]
+
+
+def test_value_that_a_report_rejects_is_masked_in_later_messages_of_that_command_only():
+    with remembering_secrets():
+        masked(f'spec.dnsPolicy: Unsupported value: "{SECRET}"')
+        assert masked(f"no policy {SECRET}") == "no policy ***"
+
+    assert masked(f"no policy {SECRET}") == f"no policy {SECRET}"
+
+
+@pytest.mark.parametrize("value", ['string "swordfish"', "number 48151623"])
+@pytest.mark.parametrize("field", ["env[0].value", "args", "command[1]"])
+def test_variable_or_argument_of_the_wrong_type_is_masked_however_it_reads(field, value):
+    message = masked(f"web.yaml, line 9: spec.containers[0].{field}: expected a list, got the {value}")
+
+    assert message.rstrip('"').endswith("***")
 
 
 @pytest.mark.parametrize("message", ["bypass=true", '{"secret":"db-login"}', "authorization failed: token expired"])

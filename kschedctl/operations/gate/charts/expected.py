@@ -25,12 +25,10 @@ class ExpectedRelease(Struct, frozen=True):
     Attributes:
         cluster: The cluster, whose reports have the doubts about the chart.
         manifests: The manifests, with Helm's output in place of the chart.
-        mask: The values that the report must not show.
     """
 
     cluster: Cluster
     manifests: list[str]
-    mask: ValueMask
 
 
 def expected_release(
@@ -60,5 +58,4 @@ def expected_release(
     return ExpectedRelease(
         replace(cluster, change_caveats=(*cluster.change_caveats, *caveats), arguments=None),
         [expected.manifests if path == chart else path for path in manifests],
-        client.mask,
     )

@@ -21,6 +21,7 @@ from kschedctl.operations.gate.charts.value_search import Objects
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.model import SourcePlace
+from kschedctl.sources.known_secrets import known_secrets
 
 
 def finished_report(report: Gate, charts: ChartRunner, ask_again: Sequence[AskAgain]) -> Gate:
@@ -39,7 +40,8 @@ def finished_report(report: Gate, charts: ChartRunner, ask_again: Sequence[AskAg
     report = replace(report, scenarios=scenarios, fixes=fixes)
     for scenario in (scenario for scenario in scenarios if scenario.name in steps):
         report = _Templates(charts.sessions[scenario.name], scenario).located(report)
-    return charts.mask.masked(report)
+    # A command masks all its output, and saves the fixes whole. A program that calls the library has no such mask.
+    return report if known_secrets() else charts.mask.masked(report)
 
 
 def _restated(report: Gate, steps: Mapping[str, ChartSteps]) -> tuple[list[ScenarioResult], list[FixReport]]:
