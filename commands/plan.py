@@ -50,8 +50,8 @@ kschedctl plan release/ --catalogue catalogue.yaml --survive zones=1
 kschedctl plan --shrink --right-size vpa
 kschedctl plan --shrink --catalogue catalogue.yaml --keep pool=db
 """
-_FOR_READERS: Final = (Format.TABLE, Format.WIDE, Format.MARKDOWN, Format.HTML)
-"""These formats lead with the safe plan. All others have the bare minimum."""
+_DATA_FORMATS: Final = (Format.JSON, Format.YAML)
+_SURVIVE_WORDS: Final = ("none", "today")
 _MAX_MIXES: Final = 200
 
 
@@ -89,27 +89,29 @@ class SpareCapacityOptions(Struct, frozen=True):
         list[str] | None,
         typer.Option(
             "--survive",
-            metavar="nodes=N|zones=N|today",
+            metavar="nodes=N|zones=N|none|today",
             help="Number of simultaneous node or zone failures to survive; repeatable. "
-            "With --shrink or --replace-pool, today keeps the present tolerance of a node loss.",
+            "By default, --shrink and --replace-pool keep what the cluster survives today. With none, they find the "
+            "bare minimum. With today, a count that you give must keep it too.",
         ),
     ] = None
     except_pinned: ExceptPinned = False
     headroom: Headrooms = None
 
     @property
-    def survives_as_today(self) -> bool:
-        """Whether `--survive today` is set."""
+    def survive_word(self) -> str:
+        """The value of `--survive` if it is `none` or `today`, or else an empty string."""
         values = set(self.survive or ())
-        if "today" in values and len(values) > 1:
-            raise UsageError("--survive today cannot be combined with nodes=N or zones=N")
-        return "today" in values
+        word = next((word for word in _SURVIVE_WORDS if word in values), "")
+        if word and len(values) > 1:
+            raise UsageError(f"--survive {word} cannot be combined with another value")
+        return word
 
     def failures_to_survive(self, kind: str) -> int:
         """Return the `--survive` count for `nodes` or `zones`, or 0 if it is not set."""
-        if self.survives_as_today:
+        if self.survive_word:
             return 0
-        return parse_survive(self.survive or (), "nodes=N, zones=N or today")[kind]
+        return parse_survive(self.survive or (), "nodes=N, zones=N, none or today")[kind]
 
 
 class ShrinkOptions(Struct, frozen=True):
@@ -149,8 +151,8 @@ def plan(
     Reports the cheapest node mix found that schedules all pending pods and manifests, and a lower bound on the
     cost. With --shrink, reports the nodes that can be drained one by one without leaving pods pending or
     violating a PodDisruptionBudget. With --replace-pool POOL, compares node types for that pool; with POOL=TYPE,
-    finds the number of nodes. Both recommend a plan that survives a node loss as well as today; to get that plan
-    from -o name, -o json or --save-fix, add --survive today.
+    finds the number of nodes. With either, no node loss does more harm than today, and a pool that survives a
+    zone loss still does. For the bare minimum, add --survive none.
 
     Exit codes: 0 a plan was found, 1 none was found (within --max-cost, if set), 2 uncertain or error.
     """
@@ -160,14 +162,13 @@ def plan(
     from kschedctl.whatif.capacity.headroom import parse_headroom
     from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS
 
-    from .bare_minimum import warn_of_bare_minimum
     from .chart_input import ChartInput
     from .inputs import load_cluster
     from .output import exit_code, print_report
     from .progress import progress_observer
 
     _check_options(prices, shrink_options, scheduler)
-    if spare.except_pinned and not spare.survive:
+    if spare.except_pinned and (not spare.survive or spare.survive_word == "none"):
         raise UsageError("--except-pinned requires --survive", hint="Add --survive nodes=1.")
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
 
@@ -191,10 +192,8 @@ def plan(
             "headroom": [parse_headroom(argument_text) for argument_text in spare.headroom or []],
             "survive_nodes": failure_counts["nodes"],
             "survive_zones": failure_counts["zones"],
-            "survive_as_today": spare.survives_as_today,
+            "bare_minimum": spare.survive_word == "none",
             "except_pinned": spare.except_pinned,
-            "allows_estimates": report.output in (*_FOR_READERS, Format.NAME),
-            "prefers_safe_plan": report.output in _FOR_READERS and not (fix_file or report.strict_caveats),
             "fail_mode": changes.fail_mode or FailMode.GONE,
             "is_fail_mode_assumed": changes.fail_mode is None,
         }
@@ -204,6 +203,7 @@ def plan(
                 catalogue=prices.catalogue,
                 keep=shrink_options.keep or [],
                 most_walks=prices.trials or DEFAULT_MAX_REMOVAL_ORDERS,
+                allows_estimates=report.output not in _DATA_FORMATS,
                 **shared_args,
             )
             plan_report = consolidate(loaded_cluster, shrink_request, stdin=sys.stdin.buffer, observer=observer)
@@ -213,15 +213,12 @@ def plan(
                 max_cost=prices.max_cost,
                 most_trials=prices.trials or _MAX_MIXES,
                 ignore_pending=ignore_pending,
+                survive_as_today=spare.survive_word == "today",
                 **shared_args,
             )
             plan_report = plan_nodes(loaded_cluster, plan_request, stdin=sys.stdin.buffer, observer=observer)
     print_report(REPORT_KINDS[plan_report.kind].writers, plan_report, report)
     save_first_fix(fix_file, plan_report.fixes)
-    if report.output is Format.NAME:
-        warn_of_bare_minimum(plan_report, "-o name prints")
-    if fix_file and plan_report.fixes and not shrink_options.shrink:
-        warn_of_bare_minimum(plan_report, f"{fix_file.path} has")
     return exit_code(plan_report, report)
 
 
@@ -231,10 +228,8 @@ class _SharedRequestArgs(SimulationFields):
     headroom: list[Headroom]
     survive_nodes: int
     survive_zones: int
-    survive_as_today: bool
+    bare_minimum: bool
     except_pinned: bool
-    allows_estimates: bool
-    prefers_safe_plan: bool
     fail_mode: FailMode
     is_fail_mode_assumed: bool
 

@@ -68,11 +68,6 @@ def view(
             yield from one_screen(write_report, list(report_list), display, lambda _: report_list.summary.fixes)
         else:
             yield from write_report(report_list, display)
-        if report.output is Format.NAME:
-            from .bare_minimum import warn_of_bare_minimum
-
-            for saved_report in reports:
-                warn_of_bare_minimum(saved_report, "-o name prints", is_saved=True)
 
     output_chunks = saved_reports.render_all(pieces())
     emit_chunks(output_chunks, report)

@@ -12,6 +12,8 @@ from kschedctl.reports.model import API_VERSION
 from kschedctl.reports.report_list import ListSummary
 
 _DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
+_STORED_KEYS: Final = ("safePlan",)
+"""Only reports of earlier releases have these. Every other key is always written."""
 
 
 def generate_schema(report_type: type[ReportObject]) -> dict[str, Any]:
@@ -21,7 +23,7 @@ def generate_schema(report_type: type[ReportObject]) -> dict[str, Any]:
     )
     summary_keys = definitions.pop(ListSummary.__name__)["properties"]
     for definition in (definition for definition in definitions.values() if "enum" not in definition):
-        definition["required"] = list(definition["properties"])  # every key is always written
+        definition["required"] = [key for key in definition["properties"] if key not in _STORED_KEYS]
     list_schema = {
         "type": "object",
         "properties": {

@@ -19,7 +19,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.disruption.drain import drain
-from kschedctl.whatif.node_planning.present_safety import failing_elsewhere, present_tolerance
+from kschedctl.whatif.node_planning.present_safety import failing_elsewhere, present_safety
 from kschedctl.whatif.node_planning.removal_check import without_nodes
 from kschedctl.whatif.orders import options_for_order
 from kschedctl.whatif.risks.loss_judge import fatal_failures
@@ -36,7 +36,7 @@ def failures(session, failing_pools, removed=(), change=None, seeds=SEEDS):
     losses = PresentLosses(today, FailMode.GONE)
     others = [node.name for node in today.api_state.nodes if pool_or_instance_type(node) not in failing_pools]
     excused = frozenset().union(*failing_elsewhere(losses, others).values())
-    tolerance = replace(present_tolerance(losses), elsewhere=excused)
+    tolerance = replace(present_safety(losses, excused).tolerance, elsewhere=excused)
     restarts = RestartCheck(today)
     for order in map(EventOrder, seeds):
         spec = SimulationSpec(order=order, ignore_pending=True, changes=[change] if change else [])
@@ -58,7 +58,7 @@ def failures(session, failing_pools, removed=(), change=None, seeds=SEEDS):
 def main(catalogue, pool, *paths):
     runs = Counter()
     failed = Counter()
-    asked = {"catalogue": catalogue, "survive_as_today": True, "allows_estimates": True}
+    asked = {"catalogue": catalogue}
     for path in paths:
         cluster = Cluster.load(path)
         session = cluster.with_autoscaling(False, instance_types=read_instance_types(catalogue, None)).session

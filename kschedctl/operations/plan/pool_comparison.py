@@ -18,6 +18,7 @@ from kschedctl.whatif.node_planning.limit_names import limit_names
 from kschedctl.whatif.node_planning.pool_options import PoolOptions
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem
 from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch, TypeResult
+from kschedctl.whatif.risks.disruption import FailureUnit, failure_domains
 
 _Tie = Literal["local", "not-collected", "deleted", "pinned"]
 _REASON_BY_TIE: Final[dict[_Tie, str]] = {
@@ -32,7 +33,9 @@ def compared_option(result: TypeResult, search: ReplacementSearch) -> PoolOption
     """Return the row for one result of a search."""
     limited_by = ""
     if result.limit:
-        limited_by = _limit_name(result.limit, "failure" if search.survival.zones else "node loss")
+        zones = failure_domains(search.options.before, FailureUnit.ZONES)
+        loses_zone = any(name in zones for name in result.limit.failed)
+        limited_by = _limit_name(result.limit, "zone loss" if loses_zone else "node loss")
     elif search.options.request.count is None:
         limited_by = _floor_name(result, search)
     return PoolOption(

@@ -38,14 +38,15 @@ def documents(reports: Iterable[Consolidation], context: DocumentContext) -> Ite
 
 
 def names(reports: Iterable[Consolidation]) -> Iterator[str]:
-    """Yield the nodes to remove in order, for `-o name`."""
-    return (node.name for report in reports for node in report.nodes)
+    """Yield the nodes to remove in order, for `-o name`. A pipe ignores the exit code of a doubt."""
+    plans = (report.recommended for report in reports)
+    return (node.name for plan in plans if plan.verdict == "yes" for node in plan.nodes)
 
 
 def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
-    """Lay out the safe plan of a report, or else the report itself."""
-    plan = report.safe_plan or report
-    # If only the bare minimum removes nodes, the exit code is still 0, so the headline must not be a no.
+    """Lay out one report."""
+    plan = report.recommended
+    # A stored report keeps its yes, even if only its bare minimum removes nodes.
     judged = report if plan.verdict == "no" else plan
     subject = shrink_subject(judged)
     report_document = ReportDocument(

@@ -9,7 +9,13 @@ from kschedctl.reports.blocked import short_title
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.drain.scale_down import managed_nodes
-from kschedctl.reports.plan.safety import BareMinimum, exposure_text, present_risk_sentences, survival_clause
+from kschedctl.reports.plan.safety import (
+    BareMinimum,
+    exposure_text,
+    present_risk_sentences,
+    spare_node_hint,
+    survival_clause,
+)
 from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
 
@@ -35,10 +41,10 @@ def margin_sentences(plan: Consolidation) -> Iterator[str]:
 
 
 def minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
-    """Say what the bare minimum saves and risks. The `report` is its own, or that of the safe plan."""
+    """Say what the bare minimum saves and risks. A stored `report` can be its own."""
     about = "" if minimum.verified else "about "
     removal = about + plural(report.total - minimum.nodes, "node")
-    risk = exposure_text(minimum)
+    risk = exposure_text(report.recommended.safety)
     if report.safe_plan:
         removal = report.nodes[0].name if len(report.nodes) == 1 else removal
         for loss in report.no_longer_survives:
@@ -46,7 +52,9 @@ def minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
                 risk += f", and the loss of zone {loss.name} leaves {_pending_text(loss)}"
     if report.priced and minimum.cost is not None:
         removal += f", saving {about}{format_price(report.cost - minimum.cost)} per hour"
-    return f"Shrinking to the bare minimum would remove {removal}, but then {risk}."
+    return (
+        f"The bare minimum (--survive none) would remove {removal}, but then {risk}.{spare_node_hint(report.safety)}"
+    )
 
 
 def _losses_clause(plan: Consolidation, losses: Sequence[LostTolerance]) -> str:

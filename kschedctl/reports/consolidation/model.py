@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Annotated, Literal
 
-from msgspec import field
+from msgspec import UNSET, UnsetType, field
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.right_sizing import RemarkReason
@@ -217,7 +217,7 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
         int | None,
         doc(
             "How many nodes could go without scale-down rules. Null if they keep none, in a large cluster, "
-            "in a safe plan that differs from the minimum, or with --right-size."
+            "if today's safety keeps further nodes, or with --right-size."
         ),
     ] = None
     drainable_estimate: Annotated[
@@ -226,17 +226,22 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     unpriced: Annotated[list[str], doc("The nodes that match no type in the catalog. The costs leave them out.")] = []
     right_sizing: Annotated[RightSizingReport | None, doc("Null without --right-size.")] = None
     safety: PlanSafety = field(default_factory=PlanSafety)
-    safe_plan: Annotated[Consolidation | None, SAFE_PLAN_DOC] = None
+    safe_plan: Annotated[Consolidation | UnsetType | None, SAFE_PLAN_DOC] = UNSET
     set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
     grown_share: Annotated[float | None, GROWN_SHARE_DOC] = None
+
+    @property
+    def recommended(self) -> Consolidation:
+        """The report itself, unless it is a stored one that has its recommended plan beside the bare minimum."""
+        return self.safe_plan or self
 
     def brief(self) -> Consolidation:
         """Return a copy without per-node data."""
         return replace(self, rooms=[], fragmentation=None, safe_plan=self.safe_plan and self.safe_plan.brief())
 
     def figures(self) -> AnswerSummary:
-        """See `Report.figures`. They are those of the safe plan. A plan that fails recommends no nodes."""
-        plan = self.safe_plan or self
+        """See `Report.figures`. A plan that fails recommends no nodes."""
+        plan = self.recommended
         return AnswerSummary(nodes_to_remove=[] if plan.verdict == "no" else [node.name for node in plan.nodes])
 
     def simulated_answer(self) -> SimulatedAnswer:

@@ -78,11 +78,11 @@ def removal_step(plan: Consolidation) -> NextStep:
         wait = "Apply the changes and wait" if plan.changes else "Wait"
         instruction = f"{wait} for the autoscaler, or {lower_first(instruction)}"
     if not _names_all_nodes(plan):
-        command = shown_plan_command(["plan", "--shrink"], ["-o", "name"], plan)
+        output = "name" if plan.verdict == "yes" else "wide"
+        command = shown_plan_command(["plan", "--shrink"], ["-o", output], plan)
         return NextStep([StepAction(instruction, [f"To list all {len(plan.nodes)}:"], [command])])
-    hints = ["To list them, add --survive today -o name."] if plan.safety.minimum and len(plan.nodes) > 1 else []
     is_ready_to_start = not (is_resized or plan.changes or plan.rounds > 1 or is_left_to_autoscaler(plan))
-    return NextStep([StepAction(instruction, hints, _drain_commands(plan) if is_ready_to_start else [])])
+    return NextStep([StepAction(instruction, [], _drain_commands(plan) if is_ready_to_start else [])])
 
 
 def _drain_commands(plan: Consolidation) -> list[str]:

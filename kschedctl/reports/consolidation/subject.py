@@ -20,7 +20,7 @@ from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes,
 from kschedctl.reports.drain.scale_down_wording import limit_steps, reason_text
 from kschedctl.reports.layout.diagnostic import CloserLook, NextStep, StepAction
 from kschedctl.reports.layout.node_names import failure_phrase
-from kschedctl.reports.plan.safety import BareMinimum
+from kschedctl.reports.plan.safety import BareMinimum, loss_text
 from kschedctl.reports.plan.subject import state_in_plan
 from kschedctl.reports.plan.warnings import except_pinned_steps, scope_warnings
 from kschedctl.reports.simulate.stored import blocked_of_groups
@@ -31,7 +31,6 @@ from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
 
 _NO_REMOVAL: Final = "No node can be removed"
-_NO_SAFE_REMOVAL: Final = "No node can be removed if the cluster is to survive a node loss as it does today"
 _MIN_ADVISED_TRIALS: Final = 100
 _DRAIN_BLOCKERS: Final = ("bare-pod", "budget", "admission", "return", "annotation", "autoscaler")
 """The reasons to keep a node for which `drain` finds a fix."""
@@ -69,7 +68,7 @@ def _subject(report: Consolidation) -> ScreenSubject:
     has_blocker = report.blocker or bool(report.cluster.blockers)
     if has_blocker or report.failed or report.lacking or report.not_created:
         return _failing_with_all_nodes(subject, report)
-    plan = report.safe_plan or report
+    plan = report.recommended
     subject = replace(
         subject,
         overview=OverviewForm(table=shrink_table(plan)),
@@ -79,8 +78,7 @@ def _subject(report: Consolidation) -> ScreenSubject:
     if plan.nodes:
         return _with_autoscalers(_with_removals(subject, report), plan)
     if plan.safety.minimum:
-        subject = _without_safe_removals(subject, report, plan.safety.minimum)
-        return _with_autoscalers(subject, plan) if report.possible else subject
+        return _with_autoscalers(_without_safe_removals(subject, report, plan.safety.minimum), plan)
     if report.right_sizing or any(report.survives.values()):  # no autoscaler heeds those, so it is not the subject
         return _with_autoscalers(_without_removals(subject, report), report)
     with_autoscaler = with_scale_down(subject, report.scale_down, is_possible=False)
@@ -89,7 +87,7 @@ def _subject(report: Consolidation) -> ScreenSubject:
 
 def _with_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSubject:
     """Lead with the total. Then say which nodes go, what gets worse, and how many more could go."""
-    plan = report.safe_plan or report
+    plan = report.recommended
     lead = "After right-sizing, " if plan.right_sizing else ""
     result = f"{lead}{count_of_total(len(plan.nodes), plan.total, 'node')} can be removed"
     if plan.priced:
@@ -115,15 +113,16 @@ def _is_placement_in_doubt(report: Consolidation) -> bool:
 
 
 def _without_safe_removals(subject: ScreenSubject, report: Consolidation, minimum: BareMinimum) -> ScreenSubject:
-    """Say that only the bare `minimum` removes nodes. The `report` is its own, or that of the safe plan."""
-    result = f"Keep all {report.total} nodes to survive a node loss as today" if report.possible else _NO_SAFE_REMOVAL
+    """Say that only the bare `minimum` removes nodes. A stored `report` can be its own."""
+    losses = loss_text(report.recommended.safety)
+    result = f"Keep all {report.total} nodes to survive {losses} as today"
     # A doubt in the headline has its own step.
-    steps = [] if report.verdict == "unknown" else _steps_to_free_a_node(report.safe_plan or report)
-    if untried := _untried_nodes(report.safe_plan or report):
+    steps = [] if report.verdict == "unknown" else _steps_to_free_a_node(report.recommended)
+    if untried := _untried_nodes(report.recommended):
         result = f"The search found no safe removal within its limit, and has not ruled out {plural(untried, 'node')}"
-        steps = [_longer_search(report.safe_plan or report)]
+        steps = [_longer_search(report.recommended)]
     elif report.right_sizing:
-        result = "Right-sizing saves no node if the cluster is to survive a node loss as today"
+        result = f"Right-sizing saves no node if the cluster is to survive {losses} as today"
         if not _is_placement_in_doubt(report):
             steps = [NextStep.untested("To use the freed capacity for growth, roll out the new requests (--save-fix)")]
     return replace(
@@ -248,7 +247,7 @@ def _are_mostly_empty(names: Sequence[str], plan: Consolidation) -> bool:
 
 def _potential_sentences(report: Consolidation) -> Iterator[str]:
     """Say how much more could be saved, if there is no bare minimum to compare with."""
-    if report.safety.as_today or report.safe_plan or report.right_sizing:
+    if report.recommended.safety.as_today or report.right_sizing:
         return
     if (drainable := report.drainable or report.drainable_estimate or 0) > len(report.nodes):
         # The lower bound counts protected nodes as needed, so it says nothing here.

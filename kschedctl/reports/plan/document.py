@@ -51,15 +51,15 @@ def documents(reports: Iterable[NodePlan], context: DocumentContext) -> Iterator
 
 
 def names(reports: Iterable[NodePlan]) -> Iterator[str]:
-    """Yield each node type with its zone and count, for `-o name`."""
-    for report in reports:
-        for added_nodes in report.nodes:
+    """Yield each node type with its zone and count, for `-o name`. A pipe ignores the exit code of a doubt."""
+    for plan in (report.recommended for report in reports):
+        for added_nodes in plan.nodes if plan.verdict == "yes" else ():
             yield " ".join(filter(None, (added_nodes.shape, added_nodes.zone, str(added_nodes.count))))
 
 
 def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    report = report.safe_plan or report
+    report = report.recommended
     if report.replacement is not None:
         return _replacement_document(report, report.replacement, context)
     subject = plan_subject(report)

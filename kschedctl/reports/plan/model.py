@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Annotated, Literal
 
-from msgspec import field
+from msgspec import UNSET, UnsetType, field
 from msgspec.structs import replace
 
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
@@ -204,7 +204,7 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     growth: Annotated[GrowthCoverage | None, doc("Null unless the only change is growth of all workloads.")] = None
     tight_cost: Annotated[float | None, doc("The cost of a cheaper plan that fails in some orders of events.")] = None
     safety: PlanSafety = field(default_factory=PlanSafety)
-    safe_plan: Annotated[NodePlan | None, SAFE_PLAN_DOC] = None
+    safe_plan: Annotated[NodePlan | UnsetType | None, SAFE_PLAN_DOC] = UNSET
     set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
     grown_share: Annotated[float | None, GROWN_SHARE_DOC] = None
 
@@ -221,13 +221,18 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
         daemon_sets = (workload for workload in self.workloads if workload.kind == "DaemonSet" and not workload.source)
         return self.pods - sum(workload.wanted for workload in daemon_sets) or self.pods
 
+    @property
+    def recommended(self) -> NodePlan:
+        """The report itself, unless it is a stored one that has its recommended plan beside the bare minimum."""
+        return self.safe_plan or self
+
     def brief(self) -> NodePlan:
         """Return a copy without per-node data."""
         return replace(self, rooms=[], fragmentation=None, safe_plan=self.safe_plan and self.safe_plan.brief())
 
     def figures(self) -> AnswerSummary:
-        """See `Report.figures`. They are those of the safe plan. A plan that fails recommends no nodes."""
-        plan = self.safe_plan or self
+        """See `Report.figures`. A plan that fails recommends no nodes."""
+        plan = self.recommended
         wanted = plan.requested_pods
         figures = placement_figures(wanted, min(plan.placed, wanted), plan.workloads, plan.evictions)
         if plan.verdict == "no" or not plan.possible:

@@ -19,7 +19,13 @@ from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.plan.model import MoveObstacle, NodePlan, PoolOption, PoolReplacement
 from kschedctl.reports.plan.node_types import lacks_node_type
 from kschedctl.reports.plan.pool_table import PoolChange, pool_table
-from kschedctl.reports.plan.safety import exposure_text, present_risk_sentences, safety_sentences
+from kschedctl.reports.plan.safety import (
+    exposure_text,
+    loss_text,
+    present_risk_sentences,
+    safety_sentences,
+    spare_node_hint,
+)
 from kschedctl.reports.plan.subject import cost_limit_step, plan_answer, state_in_plan
 from kschedctl.reports.plan.warnings import except_pinned_steps, scope_warnings, shown_plan_command
 from kschedctl.reports.simulate.sentences import preemption_warnings
@@ -92,7 +98,8 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
     if best.fits and report.max_cost is not None and (best.cost or 0) > report.max_cost:
         costs = f"{format_price(best.cost or 0)} per hour, over the limit of {format_price(report.max_cost)}"
         result = f"Pool {pool.pool} on {target} costs {costs}"
-        return replace(subject, result=result, steps=[cost_limit_step(best.cost or 0)])
+        minimum = list(_minimum_warnings(report, pool))
+        return replace(subject, result=result, warnings=minimum, steps=[cost_limit_step(best.cost or 0)])
     warnings = [f"{failure}."] if pool.searched and report.blocked_workloads else []
     if best.obstacle and not best.fits:
         return _without_any_move(subject, report, pool, best.obstacle)
@@ -139,7 +146,8 @@ def _with_reason_to_keep(subject: ScreenSubject, report: NodePlan, pool: PoolRep
     if cost is None:
         return replace(subject, evidence=["No other node type fits all pods."])
     if cost >= best.cost:
-        condition = " and survives a node loss as well" if report.safety.as_today and not pool.keeps_capacity else ""
+        keeps_today = report.safety.as_today and not pool.keeps_capacity
+        condition = f" and survives {loss_text(report.safety)} as well" if keeps_today else ""
         evidence = [f"No other node type that was compared costs less{condition}."]
         return replace(subject, evidence=[*evidence, *([as_sentence(obstacle.reason)] if obstacle else [])])
     offer = _nodes_text(count, rival.node_type) + _saving_text(best.cost, cost)
@@ -185,7 +193,7 @@ def _obstacle_steps(obstacle: MoveObstacle) -> list[NextStep]:
 def _evidence(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
     is_unchanged = not (pool.removed or report.nodes)
     if is_unchanged and report.safety.minimum:
-        yield "No cheaper plan survives the loss of a node as well as the pool does today."
+        yield f"No cheaper plan survives {loss_text(report.safety)} as well as the pool does today."
     if pool.gives_up:  # a node loss can be among them, so nothing is promised about one
         return
     if report.safety.as_today and pool.options[0].swap:
@@ -215,7 +223,8 @@ def _minimum_warnings(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
         sizes = (option.by_requests for option in pool.options if option.node_type == minimum.node_type)
         if any(size and size.minimum > minimum.nodes for size in sizes):
             nodes += " (below MIN, as pods move to other pools)"
-        yield f"The bare minimum is {about}{nodes}, but then {exposure_text(minimum)}."
+        risk = exposure_text(report.safety)
+        yield f"The bare minimum (--survive none) is {about}{nodes}, but then {risk}.{spare_node_hint(report.safety)}"
 
 
 def _failure_text(pool: PoolReplacement) -> str:
@@ -251,7 +260,7 @@ def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
     price = f"The drains move {plural(pool.moved, 'pod')}{elsewhere}." if pool.moved else "No pod has to move."
     action = StepAction(instruction, [price])
     if report.safety.minimum and len(pool.options) > 1:  # the node types need the rows of the command
-        action = StepAction(instruction, [price, "To save the plan, add --survive today --save-fix FILE."])
+        action = StepAction(instruction, [price, "To save the plan, add --save-fix FILE."])
     elif report.safety.minimum:
         command = shown_plan_command(["plan"], ["--save-fix", "pool-plan.yaml"], report)
         action = StepAction(instruction, [price, "To save the plan:"], [command])

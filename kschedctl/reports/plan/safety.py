@@ -13,9 +13,7 @@ from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.wording.sentences import join_names
 
 SAFE_PLAN_DOC: Final = doc(
-    "The report of --survive today: the cheapest plan with which no node loss does more harm than today. "
-    "Null with --survive or a given count, in a large cluster, if nothing survives a node loss today, "
-    "or if there is no such plan."
+    "Only in a stored report of 0.14 or earlier, whose other keys describe the bare minimum: the recommended plan."
 )
 GROWN_SHARE_DOC: Final = doc("The fraction of today's cpu requests whose workloads grew. Null without --grow.")
 
@@ -27,13 +25,16 @@ class BareMinimum(ReportObject, frozen=True, kw_only=True):
     node_type: Annotated[str, doc("Their type. Empty with --shrink.")] = ""
     cost: Annotated[float | None, doc("Their hourly cost, if it is known.")]
     verified: Annotated[bool, doc("False if the count is an estimate.")] = True
-    exposed: Annotated[list[NamedObject], doc("Workloads that a node loss can then leave with more pending pods.")]
+    exposed: Annotated[list[NamedObject], doc("Workloads that a failure can then leave with more pending pods.")]
 
 
 class PlanSafety(ReportObject, frozen=True, kw_only=True):
     """How a plan compares with today if nodes fail."""
 
     as_today: Annotated[bool, doc("Whether the plan was required to survive each node loss as well as today.")] = False
+    zone_safe_pools: Annotated[
+        list[str], doc("With `asToday`, the pools that have the capacity for a zone loss today, and must keep it.")
+    ] = []
     already_failing: Annotated[
         list[NamedObject], doc("Workloads that the required failures already leave with pending pods today.")
     ] = []
@@ -55,11 +56,20 @@ def workload_names(workloads: Sequence[NamedObject]) -> str:
     return format_names(list(map(short_name, workloads)), 1)
 
 
-def exposure_text(minimum: BareMinimum | None) -> str:
+def loss_text(safety: PlanSafety) -> str:
+    """Name the failures that a plan with today's safety must survive."""
+    return "a node or zone loss" if safety.zone_safe_pools else "a node loss"
+
+
+def exposure_text(safety: PlanSafety) -> str:
     """Say what the bare minimum gives up."""
-    return (
-        f"a node loss can leave {workload_names(minimum.exposed) if minimum and minimum.exposed else 'pods'} pending"
-    )
+    exposed = safety.minimum.exposed if safety.minimum else []
+    return f"{loss_text(safety)} can leave {workload_names(exposed) if exposed else 'pods'} pending"
+
+
+def spare_node_hint(safety: PlanSafety) -> str:
+    """Name the plan between today's safety and the bare minimum, if there is one, to follow another sentence."""
+    return " For only a spare node, add --survive nodes=1." if safety.zone_safe_pools else ""
 
 
 def survival_clause(safety: PlanSafety) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -14,8 +13,6 @@ from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.reports.wording.header import already_pending_warnings
 from kschedctl.reports.wording.set_aside import full_names, set_aside_sentences
 from kschedctl.whatif.growth.pools import share_text
-
-_SURVIVE_TODAY: Final = ["--survive", "today"]
 
 
 def scope_warnings(report: AnyPlan) -> Iterator[str]:
@@ -44,7 +41,5 @@ def except_pinned_steps(report: AnyPlan) -> list[NextStep]:
 
 
 def shown_plan_command(words: Sequence[str], output: Sequence[str], plan: AnyPlan) -> str:
-    """Return the command that selects the plan of a screen, with the options for some `output`."""
-    is_implied = plan.safety.as_today and _SURVIVE_TODAY not in (plan.cluster.arguments or ())
-    selection = _SURVIVE_TODAY if is_implied else []
-    return follow_up_command(words, plan.cluster, further_changes=[*selection, *output], has_changes=True)
+    """Return the command that has found a plan, with the options for some `output`."""
+    return follow_up_command(words, plan.cluster, further_changes=output, has_changes=True)

@@ -38,8 +38,11 @@ _PLAIN_FAILURE: Final = 0.9
 
 
 def is_modeled(today: Simulator, tolerance: FailureTolerance) -> bool:
-    """Return whether the model proposes the plans for a cluster. A node that no pod can use does not enlarge it."""
-    if tolerance.nodes > 1 or tolerance.zones:
+    """Return whether the model proposes the plans for a cluster. A node that no pod can use does not enlarge it.
+
+    It tries the loss of one node, and in addition to that, of one zone.
+    """
+    if tolerance.nodes > 1 or tolerance.zones > tolerance.nodes:
         return False
     today.sync()
     cluster = today.session.cluster
@@ -53,7 +56,7 @@ class EstimatedRisk(Struct, frozen=True):
     """What seems to fail with a plan.
 
     Attributes:
-        event: What fails first: a drain, a node loss or a rollout.
+        event: What fails first: a drain, the loss of a node or zone, or a rollout.
         limit: What is lacking, such as `cpu`.
         needs_bad_luck: Whether other orders pass, so that a simulation can do so without contradicting the model.
         lost_nodes: The nodes whose loss fails, the most frequent first.
@@ -76,22 +79,25 @@ class EstimatedRisk(Struct, frozen=True):
 
 
 class RiskEstimator:
-    """Tries plans in the `model` of the cluster of `today`, which must survive the node losses of a `tolerance`."""
+    """Tries plans in the `model` of the cluster of `today`, which must survive the losses of a `tolerance`."""
 
     def __init__(self, today: Simulator, model: PackingModel, tolerance: FailureTolerance) -> None:
         self.model = model
         self._loses_nodes = bool(tolerance.nodes)
         self._gives_way = np.array([is_placeholder(pod.pod.spec) for pod in model.pods], bool)
-        accepted = [
-            np.inf if key in tolerance.elsewhere else tolerance.accepted.get((FailureUnit.NODES, key), 0)
-            for key in model.workloads
-        ]
-        self._accepted = np.where(self._gives_way, np.inf, np.array(accepted)[model.workload])
+        self._accepted = {unit: self._accepted_counts(tolerance, unit) for unit in FailureUnit}
+        self._lost_zones = np.flatnonzero(model.zones != "").tolist() if tolerance.zones else []
         # As in `RestartCheck`, a node that an autoscaler would add for a rollout counts.
         workloads = () if today.session.has_autoscaler else map(today.api_state.ownership.workload, model.workloads)
         self._surge_kinds = model.by_kind(model.first_replica[np.flatnonzero(list(map(_needs_surge, workloads)))])
-        self._protected_kinds = model.by_kind(np.flatnonzero(self._accepted == 0))
+        self._protected_kinds = model.by_kind(np.flatnonzero(self._accepted[FailureUnit.NODES] == 0))
         self._drained = lru_cache(2)(self._drain)
+
+    def _accepted_counts(self, tolerance: FailureTolerance, unit: FailureUnit) -> Floats:
+        """Return how many pods the workload of each pod may lose in one kind of failure, (P,)."""
+        ignored = tolerance.ignored_in(unit)
+        counts = [np.inf if key in ignored else tolerance.accepted.get((unit, key), 0) for key in self.model.workloads]
+        return np.where(self._gives_way, np.inf, np.array(counts)[self.model.workload])
 
     def risk_of_removal(self, gone: tuple[str, ...], leaving: Sequence[str], orders: int) -> EstimatedRisk | None:
         """Return what seems to fail if some nodes are removed after others, whose drains are not repeated."""
@@ -137,16 +143,23 @@ class RiskEstimator:
         after = after.without_pods(self._gives_way)
         for rows in self._suspects(after) if self._loses_nodes else ():
             is_lost = rows[:, None] == np.arange(len(after.model.names))
-            result = after.after_loss(is_lost)
-            is_pending = self._unaccepted(result)
-            if is_pending.any():  # What fails without the plan too is an old risk, or an error of the model.
-                is_pending &= ~self._unaccepted(today.after_loss(is_lost))
-            yield DisruptionKind.NODE_LOSS, result, is_pending, rows
+            yield DisruptionKind.NODE_LOSS, *self._new_losses(today, after, is_lost, FailureUnit.NODES), rows
+        for zone in self._lost_zones:
+            is_lost = np.broadcast_to(after.model.zone == zone, after.is_open.shape)
+            yield DisruptionKind.ZONE_LOSS, *self._new_losses(today, after, is_lost, FailureUnit.ZONES), None
         is_stuck = np.zeros(after.host.shape, bool)
         for pods in self._surge_kinds:
             if not (choices := after.choices(pods[0])).all():
                 is_stuck[:, pods] = ((choices == 0) & (today.choices(pods[0]) > 0))[:, None]
         yield DisruptionKind.ROLLOUT, after, is_stuck, None
+
+    def _new_losses(self, today: Packing, after: Packing, is_lost: Mask, unit: FailureUnit) -> tuple[Packing, Mask]:
+        """Return the result of a loss, and the pods that it fails only with the plan."""
+        result = after.after_loss(is_lost)
+        is_pending = self._unaccepted(result, unit)
+        if is_pending.any():  # What fails without the plan too is an old risk, or an error of the model.
+            is_pending &= ~self._unaccepted(today.after_loss(is_lost), unit)
+        return result, is_pending
 
     def _suspects(self, packing: Packing) -> Ints:
         """Rank the nodes of each order by how few other nodes their pods have, (losses, S)."""
@@ -156,7 +169,7 @@ class RiskEstimator:
             np.add.at(weights, (orders, packing.host[:, pods]), (1 + packing.choices(pods[0]))[:, None] ** -2)
         return np.argsort(-weights, axis=1, kind="stable").T[:_LOSSES_PER_ORDER]
 
-    def _unaccepted(self, packing: Packing) -> Mask:
+    def _unaccepted(self, packing: Packing, unit: FailureUnit) -> Mask:
         """Return all pods of the workloads that have more pending ones than the tolerance accepts, bool (S, P)."""
         model = self.model
         orders, pods = true_cells(packing.host == NO_NODE)
@@ -164,7 +177,7 @@ class RiskEstimator:
             return np.zeros(packing.host.shape, bool)
         counts = np.zeros((len(packing.host), len(model.workloads)), np.int32)
         np.add.at(counts, (orders, model.workload[pods]), 1)
-        return np.repeat(counts > self._accepted[model.first_replica], model.replicas, axis=1)
+        return np.repeat(counts > self._accepted[unit][model.first_replica], model.replicas, axis=1)
 
 
 def pending_after_zone_losses(model: PackingModel) -> dict[str, int]:

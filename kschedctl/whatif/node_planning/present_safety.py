@@ -6,36 +6,82 @@ what works today. A workload may lose as many pods as it already does, and no mo
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterable
+from collections.abc import Collection, Container, Iterable, Sequence
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.node import Node
 from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.simulation.pods.tracked_pod import pod_count
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.replica_nodes import ReplicaNodes
-from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.disruption import FailureUnit, failure_domains
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import PresentLosses, most_lost_pods
 from kschedctl.whatif.simulate import SimulationResult
 
 
-def present_tolerance(losses: PresentLosses) -> FailureTolerance:
-    """Return the requirement that no node loss does more harm than today."""
-    lost = most_lost_pods(losses.failures(FailureUnit.NODES))
-    accepted = {(FailureUnit.NODES, key): count for key, count in lost.items()}
-    return FailureTolerance(nodes=1, mode=losses.mode, accepted=accepted)
+class PresentSafety(Struct, frozen=True):
+    """What a plan must survive to be as safe as today, and the pools for which that includes the loss of a zone."""
+
+    tolerance: FailureTolerance
+    zone_safe_pools: Sequence[str] = ()
 
 
-def protects_pods(tolerance: FailureTolerance, today: Simulator, nodes: Collection[str]) -> bool:
-    """Return whether some workload of the `nodes` keeps a pod through every node loss, and so can get worse."""
+def present_safety(losses: PresentLosses, elsewhere: frozenset[WorkloadKey] = frozenset()) -> PresentSafety:
+    """Require that no node loss does more harm than today, and that a pool with a zone to spare keeps that.
+
+    The workloads `elsewhere` are those of pools that have no spare node, and so no spare zone.
+    """
+    today = losses.today
+    accepted = _lost_today(losses, FailureUnit.NODES)
+    for_nodes = FailureTolerance(nodes=1, mode=losses.mode, accepted=accepted)
+    if len(failure_domains(today, FailureUnit.ZONES)) < 2:
+        return PresentSafety(for_nodes)
+    nodes_by_pool = group_pairs((_pool_of(node), node.name) for node in today.api_state.nodes)
+    short_pools = {pool for loss in losses.failures(FailureUnit.ZONES) for pool in pools_short_in(loss, today)}
+    for_zones = replace(
+        for_nodes,
+        zones=1,
+        accepted=accepted | _lost_today(losses, FailureUnit.ZONES),
+        short_of_zones=elsewhere | workloads_on(today, (node for pool in short_pools for node in nodes_by_pool[pool])),
+    )
+    pools = [
+        pool for pool, nodes in nodes_by_pool.items() if protects_pods(for_zones, today, nodes, FailureUnit.ZONES)
+    ]
+    return PresentSafety(for_zones, sorted(pools)) if pools else PresentSafety(for_nodes)
+
+
+def _lost_today(losses: PresentLosses, unit: FailureUnit) -> dict[tuple[FailureUnit, WorkloadKey], int]:
+    return {(unit, key): count for key, count in most_lost_pods(losses.failures(unit)).items()}
+
+
+def _pool_of(node: Node) -> str:
+    return pool_or_instance_type(node) or UNNAMED_POOL
+
+
+def pools_short_in(failure: FatalFailure, before: Simulator) -> set[str]:
+    """Return the pools that lose pods which lack only capacity. A pod that is tied to what fails needs more."""
+    pods = FailureTolerance(except_pinned=True).counted(failure).pending
+    short = {pod.workload for pod in pods if pod.name in failure.shortages}
+    hosts = {pod.spec.node_name for key in short for pod in before.api_state.descendant_pods(key)}
+    hosts = hosts.intersection(failure.nodes) or hosts  # a victim of preemption has run on a node that is left
+    return {_pool_of(node) for node in before.api_state.nodes if node.name in hosts}
+
+
+def protects_pods(
+    tolerance: FailureTolerance, today: Simulator, nodes: Collection[str], unit: FailureUnit = FailureUnit.NODES
+) -> bool:
+    """Return whether some workload of the `nodes` keeps a pod through every loss, and so can get worse."""
     return any(
-        tolerance.accepted.get((FailureUnit.NODES, key), -1) < len(today.api_state.descendant_pods(key))
-        for key in workloads_on(today, nodes)
+        tolerance.accepted.get((unit, key), -1) < len(today.api_state.descendant_pods(key))
+        for key in workloads_on(today, nodes) - tolerance.ignored_in(unit)
     )
 
 
@@ -62,7 +108,7 @@ def failing_elsewhere(losses: PresentLosses, changed_nodes: Collection[str]) -> 
     others = (node for node in api_state.nodes if node.name not in changed_nodes)
     in_plan = workloads_on(losses.today, changed_nodes)
     failing = {}
-    for pool, nodes in group_pairs((pool_or_instance_type(node) or "<none>", node.name) for node in others).items():
+    for pool, nodes in group_pairs((_pool_of(node), node.name) for node in others).items():
         samples = {api_state.workload_of(pod): pod for pod in api_state.pods_on(nodes) if is_recreated(pod)}
         foreign = {key for key, pod in samples.items() if not changed.own_nodes_of(pod)} - in_plan
         if foreign and _lacks_spare_node(losses, nodes, foreign):
@@ -116,9 +162,9 @@ def accepting_zonal_volumes(
     return replace(tolerance, accepted=accepted)
 
 
-def already_failing(tolerance: FailureTolerance) -> list[WorkloadKey]:
-    """Return the workloads whose losses a requirement accepts."""
-    return sorted({workload for _, workload in tolerance.accepted})
+def already_failing(tolerance: FailureTolerance, only: FailureUnit | None = None) -> list[WorkloadKey]:
+    """Return the workloads whose losses a requirement accepts, in any kind of failure or `only` in one."""
+    return sorted({workload for unit, workload in tolerance.accepted if only in (None, unit)})
 
 
 def workloads_on(simulator: Simulator, nodes: Iterable[str]) -> set[WorkloadKey]:

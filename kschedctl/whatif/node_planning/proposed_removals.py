@@ -27,9 +27,11 @@ from kschedctl.whatif.node_planning.removal_check import (
 )
 from kschedctl.whatif.node_planning.removal_search import SEARCH_LIMIT_REACHED, eviction_reason
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
+from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import fatal_again
+from kschedctl.whatif.risks.loss_simulator import possible_losses
 
 _MAX_SINGLE_TRIES: Final = 50
 _LOSSES_FOR_A_REASON: Final = 3
@@ -45,7 +47,7 @@ class RemovalProposal:
     Args:
         today: The settled cluster.
         prices: The price of each node that may be removed.
-        tolerance: The node losses that the remaining cluster must survive.
+        tolerance: The losses that the remaining cluster must survive.
 
     Attributes:
         candidates: The nodes with a price, in the order of preference.
@@ -227,8 +229,11 @@ class VerifiedRemovals:
             if (risk := risk_in(MANY_ORDERS)) is None:
                 return SEARCH_LIMIT_REACHED
             with without_nodes(fork, [name]) as smaller:
-                for node in risk.lost_nodes[:_LOSSES_FOR_A_REASON]:
-                    if failure := fatal_again(FatalFailure.of_node(node), smaller, self._check.survival):
+                losses = list(map(FatalFailure.of_node, risk.lost_nodes))
+                if risk.event is DisruptionKind.ZONE_LOSS:
+                    losses = possible_losses(smaller, FailureUnit.ZONES, 1)
+                for loss in losses[:_LOSSES_FOR_A_REASON]:
+                    if failure := fatal_again(loss, smaller, self._check.survival):
                         return failure_reason(failure)
         if risk.needs_bad_luck:
             is_rollout = risk.event is DisruptionKind.ROLLOUT

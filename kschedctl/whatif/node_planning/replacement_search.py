@@ -114,8 +114,8 @@ class ReplacementSearch:
         """Return the smallest count to try."""
         return self.options.min_safe_count(pool_type) if self.keeps_today else self.options.min_count(pool_type)
 
-    def run(self, max_trials: int, observer: Observer, *, verifies_all: bool = False) -> list[TypeResult]:
-        """Return the result of each type. The best comes first. Only that is verified, unless `verifies_all` is set.
+    def run(self, max_trials: int, observer: Observer) -> list[TypeResult]:
+        """Return the result of each type. The best comes first. Only that is verified.
 
         Raises:
             UsageError: No type was found that the pool can use.
@@ -123,7 +123,7 @@ class ReplacementSearch:
         request = self.options.request
         if request.count is not None:
             return [self._result(request.node_type, request.count, None, in_all_orders=True)]
-        results = self.estimates(max_trials, observer, verifies_all=verifies_all)
+        results = self.estimates(max_trials, observer)
         self._verify_best(results, observer)
         return results
 
@@ -133,9 +133,7 @@ class ReplacementSearch:
             results[0] = self._verify(results[0])
             results.sort(key=self._rank)
 
-    def estimates(
-        self, max_trials: int, observer: Observer, *, only_best: bool = False, verifies_all: bool = False
-    ) -> list[TypeResult]:
+    def estimates(self, max_trials: int, observer: Observer, *, only_best: bool = False) -> list[TypeResult]:
         """Return an estimate for each type, the best first. No further type is started after `max_trials`.
 
         With `only_best`, a type is skipped if its count by requests alone costs more than the best so far.
@@ -156,8 +154,6 @@ class ReplacementSearch:
             is_wanted = len(results) < min_types or self._could_beat(pool_type, results[0], is_guess=only_best)
             if is_wanted and self.trials < max_trials and options.pool.zones_for(pool_type):
                 results.append(self._proposed(pool_type) or self._estimate(pool_type))
-                while verifies_all and not results[-1].is_verified:
-                    results[-1] = self._verify(results[-1])
                 results.sort(key=self._rank)
             else:
                 self.skipped.append(pool_type.name)

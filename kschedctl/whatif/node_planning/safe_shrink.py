@@ -22,6 +22,7 @@ from kschedctl.whatif.node_planning.present_safety import (
     accepting_present_losses,
     already_failing,
     failing_elsewhere,
+    pools_short_in,
     workloads_on,
 )
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
@@ -60,12 +61,17 @@ def after_rollouts(requirements: ConsolidationRequirements, rolled_out: Simulato
     tolerance = requirements.survival
     pool_by_node = {node.name: pool_or_instance_type(node) for node in rolled_out.api_state.nodes}
     left_alone = dict(requirements.left_alone)
-    for failure in fatal_failures(rolled_out, tolerance):
+    for failure in fatal_failures(rolled_out, replace(tolerance, zones=0)):
         if pod := next((pod for pod in failure.pending if pod.name in failure.shortages), None):
             resource = failure.shortages[pod.name][-1].key or "pod slots"
             text = f"Its pool already lacks the {resource} for {pod.workload.full_name} after a node loss"
             peers = (name for name, pool in pool_by_node.items() if pool == pool_by_node[failure.nodes[0]])
             left_alone |= dict.fromkeys(peers, KeepReason(KeepReasonCode.FAILURE, text))
+    for failure in fatal_failures(rolled_out, replace(tolerance, nodes=0)):
+        pools = pools_short_in(failure, rolled_out)
+        peers = (name for name, pool in pool_by_node.items() if (pool or UNNAMED_POOL) in pools)
+        reason = KeepReason(KeepReasonCode.FAILURE, f"Its pool already lacks the capacity for {failure.title}")
+        left_alone = dict.fromkeys(peers, reason) | left_alone
     later = accepting_present_losses(tolerance, rolled_out).accepted
     accepted = {key: max(count, later.get(key, 0)) for key, count in tolerance.accepted.items()}
     return replace(requirements, survival=replace(tolerance, accepted=accepted), left_alone=left_alone)

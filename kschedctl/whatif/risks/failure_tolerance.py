@@ -91,6 +91,7 @@ class FailureTolerance(Struct, frozen=True):
         accepted: How many pods a workload may lose in one kind of failure, because it already does so today.
         except_pinned: Whether pods that are pinned to what is lost may stay pending.
         elsewhere: The workloads of other pools, whose pods do not count when nodes are lost.
+        short_of_zones: The workloads of pools that have no zone to spare, whose pods do not count when one is lost.
         unreached: Nodes or zones whose loss is not tried, because a change cannot alter what it does.
     """
 
@@ -101,6 +102,7 @@ class FailureTolerance(Struct, frozen=True):
     accepted: Mapping[tuple[FailureUnit, WorkloadKey], int] = {}
     except_pinned: bool = False
     elsewhere: frozenset[WorkloadKey] = frozenset()
+    short_of_zones: frozenset[WorkloadKey] = frozenset()
     unreached: frozenset[str] = frozenset()
 
     @property
@@ -114,6 +116,10 @@ class FailureTolerance(Struct, frozen=True):
         counts = (FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)
         return [(unit, count) for unit, count in counts if count]
 
+    def ignored_in(self, unit: FailureUnit) -> frozenset[WorkloadKey]:
+        """Return the workloads whose pods do not count in one kind of failure."""
+        return self.elsewhere if unit is FailureUnit.NODES else self.short_of_zones
+
     def counted(self, failure: FatalFailure) -> FatalFailure:
         """Return a failure with only the pods that count. A placeholder never does, since it is meant to give way."""
         unit = FailureUnit.ZONES if failure.zones else FailureUnit.NODES
@@ -121,7 +127,7 @@ class FailureTolerance(Struct, frozen=True):
         def counts(pod: TrackedPod) -> bool:
             return not (
                 (pod.record and is_placeholder(pod.record.pod.spec))
-                or (unit is FailureUnit.NODES and pod.workload in self.elsewhere)
+                or pod.workload in self.ignored_in(unit)
                 or (self.except_pinned and pod.name in failure.pinned)
             )
 

@@ -10,18 +10,19 @@ from tests.support.node_pools import POOL, RECREATE, SHAPES, TYPE, move, shape
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
+IN_ONE_ZONE = [labeled(node, {m.ZONE: "a"}) for node in POOL]
 WEB = app("web", *NODES, cpu=1500, strategy=RECREATE)
 DATA_NODES = [labeled(m.node(name, tainted=True), {"pool": "data", TYPE: "medium"}) for name in ("d1", "d2")]
 ON_DATA = {"nodeSelector": {"pool": "data"}, "tolerations": [{"operator": "Exists"}]}
 STORE = [*DATA_NODES, *app("store", "d1", "d2", pod=ON_DATA | m.one_per_node("store"), strategy=RECREATE)]
 
 
-def resized(options="", objects=WEB, target="medium", **fields):
-    return move(target, objects, f"plan --orders 2 {options}", **fields).run()
+def resized(options="", objects=WEB, target="medium", nodes=IN_ONE_ZONE, **fields):
+    return move(target, objects, f"plan --orders 2 {options}", nodes=nodes, **fields).run()
 
 
 def shrunk(options="", objects=WEB):
-    return Case(f"plan --shrink --orders 2 {options}", [*POOL, *objects]).run()
+    return Case(f"plan --shrink --orders 2 {options}", [*IN_ONE_ZONE, *objects]).run()
 
 
 def pool_size(report):
@@ -38,29 +39,30 @@ both_plans = pytest.mark.parametrize("ask", [resized, shrunk])
 
 
 @both_plans
-def test_report_has_the_minimum_and_the_safe_plan_has_its_own_key(ask):
+def test_report_has_the_safe_plan_and_only_names_the_minimum(ask):
     report = ask().report
-    safe = report["safePlan"]
-    assert (pool_size(report), pool_size(safe), pool_size(ask("--survive today").report)) == (2, 3, 3)
-    assert (safe["safety"]["minimum"]["nodes"], names(safe["safety"]["minimum"]["exposed"])) == (2, ["web"])
+    assert "safePlan" not in report
+    assert [pool_size(ask(options).report) for options in ("", "--survive today", "--survive none")] == [3, 3, 2]
+    assert report["safety"]["minimum"]["nodes"] == 2
 
 
-def test_large_cluster_gets_the_same_safe_shrink(monkeypatch):
-    report = shrunk().report
+@both_plans
+def test_large_cluster_gets_the_same_plan(ask, monkeypatch):
+    size = pool_size(ask().report)
     monkeypatch.setattr(margins, "MAX_PODS", 0)
-    assert shrunk().report == report
+    assert pool_size(ask().report) == size
 
 
 @both_plans
 def test_minimum_that_is_safe_has_nothing_beside_it(ask):
     report = ask(objects=app("web", "a1", "a2", cpu=100, pod=m.one_per_node("web"))).report
-    assert (pool_size(report), pool_size(report["safePlan"]), report["safePlan"]["safety"]["minimum"]) == (3, 3, None)
+    assert (pool_size(report), report["safety"]["minimum"]) == (3, None)
 
 
 @both_plans
-def test_pool_that_survives_no_loss_today_has_no_safe_plan(ask):
+def test_pool_that_survives_no_loss_today_has_no_safety_to_keep(ask):
     pinned = app("web", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}})
-    assert ask(objects=[*pinned, *STORE]).report["safePlan"] is None
+    assert ask(objects=[*pinned, *STORE]).report["safety"]["asToday"] is False
 
 
 @both_plans
@@ -75,18 +77,12 @@ def test_failure_in_the_pool_itself_must_be_survived_if_that_is_asked():
     assert pool_size(resized("--survive nodes=1", spread).report) == 5
 
 
-@pytest.mark.parametrize(("options", "warns"), [("", True), ("--survive today", False)])
-def test_saving_the_bare_minimum_is_pointed_out(options, warns):
-    assert ("bare minimum" in resized(f"--save-fix plan.yaml {options}").stderr) is warns
-
-
-def test_long_list_skips_the_dear_types_and_has_estimates_only_in_the_safe_plan():
+def test_long_list_skips_the_dear_types_and_verifies_only_the_best():
     dear = [shape(f"dear{number}", 8, 1 + number) for number in range(40)]
     report = resized(target="", shapes=[*dear, *SHAPES]).report
     pool = report["replacement"]
-    assert all(option["verified"] for option in pool["options"])
-    assert [option["verified"] for option in report["safePlan"]["replacement"]["options"]] == [True] + [False] * 9
-    assert (pool["options"][0]["cost"], len(pool["notCompared"])) == (0.4, 33)
+    assert [option["verified"] for option in pool["options"]] == [True] + [False] * 9
+    assert (pool["options"][0]["cost"], len(pool["notCompared"])) == (0.6, 33)
 
 
 @pytest.mark.parametrize(("cpu", "node_type"), [(1000, "medium"), (6000, "large")])
