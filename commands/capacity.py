@@ -10,7 +10,6 @@ import typer
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
-from kschedctl.simulation.modes import FailMode
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS
 from kschedctl.whatif.changes.changes import AddNode
@@ -115,7 +114,7 @@ def capacity(
     limit: Annotated[
         int, typer.Option("--limit", metavar="N", min=1, help="Stop counting at this number.")
     ] = DEFAULT_MAX_SETS,
-    pending: Annotated[bool, typer.Option("--pending", help="Schedule the cluster's pending pods first.")] = False,
+    _pending: Annotated[bool, typer.Option("--pending", hidden=True, help="Always enabled.")] = False,
     save_fix: SaveFix = None,
 ) -> int:
     """Show how full each pool is, or count how many more replicas fit.
@@ -123,8 +122,8 @@ def capacity(
     Without a workload, shows each pool's requests, how much more fits, and whether it survives the loss of a
     node. With -n, only that namespace grows.
 
-    With one, replicas are scheduled one by one, without preemption, until one is unschedulable. Several pods or
-    workloads are counted as complete sets.
+    With one, the cluster's pending pods are scheduled first. Then replicas are scheduled one by one, without
+    preemption, until one is unschedulable. Several pods or workloads are counted as complete sets.
 
     Exit codes: 0 some growth, one replica or --target fits, 1 too few fit, 2 uncertain or error.
     """
@@ -174,7 +173,7 @@ def capacity(
             question = OverviewQuestion(
                 **changes.simulation(change_args, manifest_paths, candidates.namespace),
                 growing_namespace=explicit_namespace(candidates.namespace),
-                fail_mode=changes.fail_mode or FailMode.GONE,
+                fail_mode=changes.fail_mode,
                 allows_estimates=report.output is Format.TABLE,  # it shows only the overall growth
                 only_shown_fixes=report.output is Format.TABLE and not fix_file,
             )
@@ -189,7 +188,6 @@ def capacity(
                 target=target_options.target,
                 shapes=target_options.shapes(),
                 headroom=[parse_headroom(text) for text in headroom or []],
-                place_pending=pending,
             )
             capacity_report = run_request(loaded, request, stdin=sys.stdin.buffer, observer=observer)
     print_report(REPORT_KINDS[capacity_report.kind].writers, capacity_report, report)

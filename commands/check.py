@@ -9,7 +9,6 @@ import typer
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, UsageError
-from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.risks.effects import RiskEffect
 from kschedctl.writers.formats import Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
@@ -119,8 +118,7 @@ def check(
         selector=selector,
         fail_on=fail_on,
         baseline=None if baseline is None else _read_baseline(baseline),
-        fail_mode=changes.fail_mode or FailMode.GONE,
-        is_fail_mode_assumed=changes.fail_mode is None,
+        fail_mode=changes.fail_mode,
         only_first_step=report.output is Format.TABLE and not save_fix,
         is_summary=report.output is Format.TABLE and not (save_fix or listen),
     )

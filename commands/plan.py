@@ -194,8 +194,7 @@ def plan(
             "survive_zones": failure_counts["zones"],
             "bare_minimum": spare.survive_word == "none",
             "except_pinned": spare.except_pinned,
-            "fail_mode": changes.fail_mode or FailMode.GONE,
-            "is_fail_mode_assumed": changes.fail_mode is None,
+            "fail_mode": changes.fail_mode,
         }
         plan_report: NodePlan | Consolidation
         if shrink_options.shrink:
@@ -230,8 +229,7 @@ class _SharedRequestArgs(SimulationFields):
     survive_zones: int
     bare_minimum: bool
     except_pinned: bool
-    fail_mode: FailMode
-    is_fail_mode_assumed: bool
+    fail_mode: FailMode | None
 
 
 def _check_options(prices: PriceOptions, shrink_options: ShrinkOptions, scheduler: SchedulerOptions) -> None:

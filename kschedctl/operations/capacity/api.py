@@ -36,6 +36,7 @@ from kschedctl.diagnosis.findings.subjects import (
     ChangesBeforeCount,
     CreatedPods,
     NodeAutoscaling,
+    RepeatedQuestion,
     SettledCluster,
     adds_nodes,
     prepared_for_release,
@@ -55,6 +56,7 @@ from kschedctl.operations.shared.fixes.counted_nodes import node_fixes
 from kschedctl.operations.shared.inputs.options import ChangeSet, SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation, checked_scale_up
 from kschedctl.operations.shared.inputs.priority_overrides import with_priority_overrides
+from kschedctl.operations.shared.orders import with_unreachable_nodes
 from kschedctl.reports.capacity.build import capacity_report, target_report
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.cause.build import cause_report
@@ -100,7 +102,6 @@ class CapacityQuestion(ChangeSet, frozen=True, kw_only=True):
         target: The number of sets that must fit.
         shapes: Node types to add in rotation until the target fits, each with a display name.
         headroom: Resources to keep free on every node.
-        place_pending: Schedule the cluster's pending pods first.
     """
 
     references: Sequence[str] = ()
@@ -110,13 +111,12 @@ class CapacityQuestion(ChangeSet, frozen=True, kw_only=True):
     target: int | None = None
     shapes: Sequence[tuple[str, AddNode]] = ()
     headroom: Sequence[Headroom] = ()
-    place_pending: bool = False
 
 
 def capacity(
     cluster: Cluster, question: CapacityQuestion, *, stdin: BinaryIO | None = None, observer: Observer = SILENT
 ) -> Capacity:
-    """Count how many more pods fit, and report what limits each node and how many nodes a target needs.
+    """Count how many more pods fit after the pending ones, what limits each node, and the nodes that a target needs.
 
     Raises:
         UsageError: No pod is given, a reference is not found, no node has a headroom resource, or the target
@@ -192,6 +192,8 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
     )
     fixes = node_fixes(additions, (source.key for source in sources), summary.caveats, Store(()))
     report = replace(report, autoscalers=reaches, fixes=fixes)
+    if report.verdict != "no" and (doubts := _doubts_about_fail_mode(requested, question)):
+        report = replace(report, cluster=with_caveats(report.cluster, *doubts))
     # Every count ends at a pod that does not fit. That pod is blocked only if too few fit, whatever else fails.
     falls_short = report.verdict == "no" and report.simulated_answer() != "yes"
     blocked = list(_blocked_workloads(report, sources, filled, next_pod)) if falls_short else []
@@ -206,6 +208,20 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
         wants_fixes=False if fixes else None,
     )
     return answer(requested, simulated, lambda _: report, observer)
+
+
+def _doubts_about_fail_mode(prepared: PreparedSimulation, question: CapacityQuestion) -> list[Caveat]:
+    """Count again with the failed nodes still in the cluster, if the user has left that open."""
+    cluster = prepared.cluster
+    if (changes := with_unreachable_nodes(prepared.options.changes, cluster.session)) is None:
+        return []
+    without_fixes = cluster.with_options(replace(cluster.options, fixes=False))
+    options = replace(prepared.options, changes=changes)
+    report = _count(PreparedSimulation(without_fixes, options, prepared.release), question)
+    if report.verdict != "no":
+        return []
+    problem = next((blocker.message for blocker in report.cluster.blockers), "too few further pods fit")
+    return cluster.caveats(RepeatedQuestion(problem_if_unreachable=problem))
 
 
 def _with_changed_manifests(prepared: PreparedSimulation) -> PreparedSimulation:
@@ -262,7 +278,6 @@ def _fill_request(
         max_sets=question.limit,
         past_room=question.target is not None,
         headroom=question.headroom,
-        place_pending=question.place_pending,
         changes=cluster_changes(prepared.release.objects, prepared.options.changes),
         other_objects=[obj for obj in long_running.objects if id(obj) not in counted_ids],
         target_sets=question.target,

@@ -37,14 +37,13 @@ from kschedctl.operations.shared.at_rest import answer_at_rest
 from kschedctl.operations.shared.diagnosis.blocked import blocked_by_reason, blocked_cluster
 from kschedctl.operations.shared.diagnosis.pool_losses import PoolLosses
 from kschedctl.operations.shared.diagnosis.risk_causes import blocked_by_growth
-from kschedctl.operations.shared.inputs.options import SimulationOptions
+from kschedctl.operations.shared.inputs.failure_options import FailureOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.overview.build import failed_loss_growth, growth_report, pool_report, trend_report
 from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend, Growth, PoolNodeLoss
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.reports.wording.set_aside import SetAside
-from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.changes.growth import Grow, stores_without_disks
 from kschedctl.whatif.growth.placeholders import is_placeholder_task
@@ -58,18 +57,16 @@ from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 
 
-class OverviewQuestion(SimulationOptions, frozen=True, kw_only=True):
-    """Options for `capacity_overview`, in addition to those of `SimulationOptions`.
+class OverviewQuestion(FailureOptions, frozen=True, kw_only=True):
+    """Options for `capacity_overview`, in addition to those of `FailureOptions`.
 
     Attributes:
         growing_namespace: The only namespace whose workloads grow, or None for all.
-        fail_mode: What happens to the nodes that fail.
         allows_estimates: Let the growth of single pools be an estimate. The overall figure is always confirmed.
         only_shown_fixes: Search for no fixes if the first step is to run `plan`.
     """
 
     growing_namespace: str | None = None
-    fail_mode: FailMode = FailMode.GONE
     allows_estimates: bool = False
     only_shown_fixes: bool = False
 
@@ -102,8 +99,9 @@ def _overview(
     spec = prepared.plan()
     selection = f"namespace/{question.growing_namespace}" if question.growing_namespace else ""
     growth_spec = replace(spec, ignore_pending=True)
+    node_loss = question.tolerance(nodes=1)
     search = GrowthSearch(
-        cluster.session, prepared.scheduling, growth_spec, selection, question.fail_mode, partial(_diagnose, cluster)
+        cluster.session, prepared.scheduling, growth_spec, selection, node_loss.mode, partial(_diagnose, cluster)
     )
     simulator = search.simulator
     settled = SimulationResult(simulator, spec, cluster.session)
@@ -117,7 +115,8 @@ def _overview(
         caveats.extend(caveat for caveat in checked.cluster.caveats if caveat.code != NO_REQUESTS.id)
 
     pools = pools_of(simulator.session.cluster, simulator.api_state)
-    pool_losses = PoolLosses(cluster, LossJudge.after(settled, question.fail_mode, observer), observer)
+    judge = LossJudge.after(settled, node_loss.mode, observer)
+    pool_losses = PoolLosses(cluster, judge, observer, is_mode_assumed=node_loss.is_mode_assumed)
     losses = {pool.name: pool_losses.report(pool) for pool in pools if not tests_fix}
     growing = {workload.key for workload in search.workloads}
     surviving = {name for name, loss in losses.items() if loss.of_movable_pods.survives}

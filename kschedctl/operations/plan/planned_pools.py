@@ -30,14 +30,20 @@ from kschedctl.whatif.simulate import SimulationResult
 
 
 def with_pools(
-    report: NodePlan, prepared: PreparedSimulation, planned: SimulationResult, judge: LossJudge, observer: Observer
+    report: NodePlan,
+    prepared: PreparedSimulation,
+    planned: SimulationResult,
+    judge: LossJudge,
+    observer: Observer,
+    *,
+    is_mode_assumed: bool,
 ) -> NodePlan:
     """Add the pools before and after a successful plan. After growth, each of them also loses its nodes in turn."""
     today = pools_of(prepared.cluster.session.cluster, planned.api_state.loaded)
     today_by_name = {pool.name: pool for pool in today}
     changes = prepared.options.changes
     growth = next((change for change in changes if isinstance(change, Grow)), None)
-    losses = PoolLosses(prepared.cluster, judge, observer) if growth else None
+    losses = PoolLosses(prepared.cluster, judge, observer, is_mode_assumed=is_mode_assumed) if growth else None
     pools = []
     for pool in pools_of(planned.session.cluster, planned.api_state):
         before = today_by_name.get(pool.name, MeasuredPool(pool.name, (), {}))

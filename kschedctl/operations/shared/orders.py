@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace as replace_change
 from typing import TYPE_CHECKING
 
@@ -19,7 +19,7 @@ from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import VerdictName
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.changes import FailDomain
+from kschedctl.whatif.changes.changes import Change, FailDomain, RemoveNode
 from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.orders import OrderComparison, Question, attempts, can_repeat, compare_orders
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
@@ -44,27 +44,47 @@ def repeat_question(
     `first` is the result in the order of the input, with `measures_slack`. It is simulated if it is needed. The
     trials of one check share a `budget`. `is_shared` tells whether the orders disagree without the change too.
     """
-    if not can_repeat(session, options, spec):
-        return RepeatedQuestion()
-    first = first or (None if question.passed else _first_result(question, session, options, spec))
+    repeated = RepeatedQuestion()
+    if can_repeat(session, options, spec):
+        first = first or (None if question.passed else _first_result(question, session, options, spec))
+        repeated = _in_other_orders(question, session, options, spec, first, budget, is_shared)
+    if repeated.is_shared or question.title or (changes := with_unreachable_nodes(spec.changes, session)) is None:
+        return repeated
+    if not question.passed and question.problem(first or _first_result(question, session, options, spec)):
+        return repeated
+    (unreachable,) = attempts(question, session, options, replace(spec, changes=changes), [spec.order])
+    return replace(repeated, problem_if_unreachable=unreachable.problem)
+
+
+def _in_other_orders(
+    question: Question,
+    session: Session,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    first: SimulationResult | None,
+    budget: OrderBudget | None,
+    is_shared: Callable[[OrderComparison], bool] | None,
+) -> RepeatedQuestion:
     budget = budget or OrderBudget(options.orders)
     comparison = compare_orders(question, session, options, spec, first, budget=budget)
     is_cut_pass = budget.cuts and not (first and question.problem(first))
     repeated = RepeatedQuestion(cuts=budget.cuts if is_cut_pass else ())
     if comparison is not None and is_shared is not None and is_shared(comparison):
         return replace(repeated, comparison=comparison, is_shared=True)
-    if comparison is not None:
-        repeated = with_order_fix(comparison, session, options, spec, first)
-    changes = [
+    return repeated if comparison is None else with_order_fix(comparison, session, options, spec, first)
+
+
+def with_unreachable_nodes(changes: Sequence[Change], session: Session) -> list[Change] | None:
+    """Return the changes with failed nodes that stay in the cluster, or None if no fail mode is in doubt."""
+    others = [
         replace_change(change, mode=FailMode.UNREACHABLE)
-        if isinstance(change, FailDomain) and change.is_mode_assumed and not _is_cloud_node(change, session)
+        if isinstance(change, FailDomain | RemoveNode)
+        and change.is_mode_assumed
+        and not _is_cloud_node(change, session)
         else change
-        for change in spec.changes
+        for change in changes
     ]
-    if question.title or changes == list(spec.changes) or (first and question.problem(first)):
-        return repeated
-    (unreachable,) = attempts(question, session, options, replace(spec, changes=changes), [spec.order])
-    return replace(repeated, problem_if_unreachable=unreachable.problem)
+    return None if others == list(changes) else others
 
 
 def repeat_losses(judge: LossJudge, tolerance: FailureTolerance, origin: SimulationResult) -> RepeatedQuestion:
@@ -93,8 +113,10 @@ def _first_result(
     return question.run(session, options, replace(spec, measures_slack=True, record_events=False))
 
 
-def _is_cloud_node(failure: FailDomain, session: Session) -> bool:
+def _is_cloud_node(failure: FailDomain | RemoveNode, session: Session) -> bool:
     """Return whether one node of a cloud pool fails. The provider then deletes its Node object."""
+    if isinstance(failure, RemoveNode):
+        return any(node.name == failure.nodes and is_in_cloud_pool(node) for node in session.cluster.nodes.objects)
     nodes = [node for node in session.cluster.nodes.objects if node.metadata.labels.get(HOSTNAME) == failure.value]
     return failure.key == HOSTNAME and len(nodes) == 1 and is_in_cloud_pool(nodes[0])
 

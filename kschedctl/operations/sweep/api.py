@@ -50,7 +50,7 @@ from kschedctl.reports.sweep.model import ExtenderCost, SweepMap, SweepReport, S
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import parse_entry
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import Change, RemoveNode
 from kschedctl.whatif.scenarios.default_expectations import with_default_expectations
 from kschedctl.whatif.scenarios.nodes_needed_and_cost import with_files_loaded
 from kschedctl.whatif.scenarios.scenario import ALL, Expectations, Scenario, ScenarioAutoscaling
@@ -269,7 +269,9 @@ class _TrialBuilder:
         for value in axis_values:
             change_source = value.scenario or value
             manifests += change_source.manifests
-            changes += self._parse_changes(change_source.changes, (value.scenario or base_scenario).context)
+            context = (value.scenario or base_scenario).context
+            own_changes = self._parse_changes(change_source.changes, context)
+            changes += [_as_failure(change, context) for change in own_changes] if value.failed_nodes else own_changes
         if scenario is not base_scenario:  # a scenario file means the same as in a gate
             scenario = with_default_expectations(scenario, has_manifests=bool(manifests), has_changes=bool(changes))
         question = SimulationQuestion.of(
@@ -394,6 +396,13 @@ class _ChangedNodes:
         if (names := self._names_by_labels.get(labels)) is None:
             return []
         return [value for value in values if value.failed_nodes and value.failed_nodes.isdisjoint(names)]
+
+
+def _as_failure(change: Change, context: ChangeContext) -> Change:
+    """A node that is lost, unlike one that the user removes, may stay in the cluster."""
+    if isinstance(change, RemoveNode):
+        return RemoveNode(change.nodes, change.mode, context.is_fail_mode_assumed)
+    return change
 
 
 def _adds_further_copies(axis: Axis, value: AxisValue) -> bool:

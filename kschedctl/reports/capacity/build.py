@@ -59,7 +59,6 @@ def capacity_report(
             DaemonsFirst(workload=str(daemon_set_key), placed=placed_pod_count, wanted=wanted_pod_count)
             for daemon_set_key, (placed_pod_count, wanted_pod_count) in capacity_result.daemon_set_pod_counts.items()
         ],
-        left_out=capacity_result.pending,
         target=target,
         group=group,
         load=utilization_changes(before, after),

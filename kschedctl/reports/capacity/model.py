@@ -107,7 +107,7 @@ class Capacity(DiagnosedReport, frozen=True, kw_only=True):
     nodes: Annotated[list[NodeCapacity], doc("Every node, sorted by how many pods fit, descending.")]
     daemons: Annotated[list[DaemonsFirst], doc("DaemonSets from the manifests, which were scheduled first.")] = []
     autoscalers: Annotated[list[AutoscalerReach], doc("The autoscalers of the counted workloads.")] = []
-    left_out: Annotated[int, doc("Number of pending pods in the cluster that were ignored.")]
+    left_out: Annotated[int, doc("The pending pods that a report of 0.14 or earlier has ignored. Otherwise 0.")] = 0
     target: Annotated[Target | None, doc("The result for --target, if given.")]
     group: Annotated[
         str | None,

@@ -86,7 +86,7 @@ def assumptions(report: Capacity) -> Iterator[str]:
     if report.headroom:
         yield f"The headroom of {', '.join(report.headroom)} is kept free on every node."
     if report.left_out and report.sets:
-        yield f"The count ignores {plural(report.left_out, 'pending pod')}, which --pending would schedule first."
+        yield f"The count ignores {plural(report.left_out, 'pending pod')}."
 
 
 def _reach_text(autoscaler_reach: AutoscalerReach, *, is_limited: bool) -> str:

@@ -95,6 +95,8 @@ def _loss_total(report: CapacityOverview, subject: PoolOverview | None = None) -
         sure = [pool for pool in failing if not (pool.movable_loss and pool.movable_loss.depends_on_order)]
         return counted(sure, "cannot lose a node") if sure else counted(failing, "may not survive a node loss")
     if unknown := [pool for pool in report.pools if not pool.movable_loss or pool.movable_loss.survives is None]:
+        if all(pool.movable_loss and pool.movable_loss.needs_deleted_node for pool in unknown):
+            return counted(unknown, "may not recover if a failed Node stays")
         return counted(unknown, "could not be tested for a node loss")
     if waiting := [pool for pool in report.pools if pool.needs_node_after_loss]:
         return counted(waiting, "needs a new node after a node loss", "need a new node after a node loss")

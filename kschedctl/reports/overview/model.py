@@ -74,7 +74,7 @@ class RequestGrowth(ReportObject, frozen=True, kw_only=True):
 class PoolNodeLoss(ReportObject, frozen=True, kw_only=True):
     """What the loss of one of a pool's nodes does without any growth."""
 
-    survives: Annotated[bool | None, doc("Whether all replacement pods can run. Null if some were not evaluated.")]
+    survives: Annotated[bool | None, doc("Whether all replacement pods can run. Null if that is uncertain.")]
     nodes_tried: Annotated[int, doc("How many nodes were lost in turn. A large pool stops after a failure.")]
     failing_nodes: Annotated[list[str], doc("The nodes whose loss leaves pods without a node, the worst first.")] = []
     first: Annotated[Blocked | None, doc("The first of `workloads`, with its cause.")] = None
@@ -84,9 +84,14 @@ class PoolNodeLoss(ReportObject, frozen=True, kw_only=True):
     survives_with_autoscaler: Annotated[bool | None, doc("The result with `--autoscale`, if it was previewed.")] = None
     new_nodes: Annotated[int, doc("The most nodes that the autoscaler adds, if the pool survives with them.")] = 0
     autoscaler: Annotated[str, doc("The autoscaler that adds them.")] = ""
-    doubt: Annotated[Caveat | None, doc("What was left out, if `survives` is null for that reason.")] = None
+    doubt: Annotated[Caveat | None, doc("What was left out or assumed, if `survives` is null for that reason.")] = None
     pinned: Annotated[list[NamedObject], doc("The workloads with a pod that cannot leave its lost node.")] = []
     except_pinned: Annotated[PoolNodeLoss | None, doc("The result for all other pods. Null if none is pinned.")] = None
+
+    @property
+    def needs_deleted_node(self) -> bool:
+        """Whether the pods are known to come back only if the failed Node object is deleted."""
+        return self.doubt is not None and self.doubt.code == "fail-mode-assumed"
 
     @property
     def lacks_spare_node(self) -> bool:

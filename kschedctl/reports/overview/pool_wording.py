@@ -113,6 +113,8 @@ def room_clause(room: UsableRoom) -> str:
 def loss_clause(pool: PoolOverview) -> str:
     """Say whether a pool survives the loss of a node, as its predicate."""
     loss = pool.movable_loss
+    if loss and loss.needs_deleted_node:
+        return "survives a node loss only if the Node is deleted"
     if loss is None or loss.survives is None:
         return "could not be tested for a node loss"
     if loss.survives and not loss.new_nodes and loss is not pool.node_loss:
@@ -137,6 +139,8 @@ def loss_cell(loss: PoolNodeLoss | None, node_count: int) -> str:
     """Sum up the worst node loss of a pool for a table."""
     has_pinned_pods = bool(loss and loss.pinned)
     loss = loss and loss.of_movable_pods
+    if loss and loss.needs_deleted_node:
+        return "if Node deleted"
     if loss is None or loss.survives is None:
         return "unknown"
     if loss.new_nodes:

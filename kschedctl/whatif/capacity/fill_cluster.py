@@ -61,7 +61,6 @@ class FillRequest(Struct, frozen=True):
         past_room: Keep counting beyond the nodes' allocatable pods, which a profile without NodeResourcesFit
             allows, and beyond the number of pods that Kubernetes supports.
         headroom: Resources to keep free on every node.
-        place_pending: Schedule the cluster's pending pods first.
         changes: Changes to apply first, in order.
         other_objects: The other objects of the manifests. Their DaemonSet pods are scheduled first.
         target_sets: The number of sets beyond which autoscalers add no nodes.
@@ -73,7 +72,6 @@ class FillRequest(Struct, frozen=True):
     max_sets: int = DEFAULT_MAX_SETS
     past_room: bool = True
     headroom: Sequence[Headroom] = ()
-    place_pending: bool = False
     changes: Sequence[Change] = ()
     other_objects: Sequence[TopLevel] = ()
     target_sets: int | None = None
@@ -90,7 +88,6 @@ class CapacityResult(Struct, frozen=True):
         session: The filled cluster.
         utilization_before: The utilization after the changes, before filling.
         utilization_after: The utilization after filling.
-        pending: The number of already pending pods that were ignored.
         daemon_set_pod_counts: For each DaemonSet in the manifests, its scheduled and total pod counts.
     """
 
@@ -99,7 +96,6 @@ class CapacityResult(Struct, frozen=True):
     session: Session
     utilization_before: Utilization
     utilization_after: Utilization
-    pending: int
     daemon_set_pod_counts: Mapping[WorkloadKey, tuple[int, int]]
     api_state: ApiState | None = None
     """The API objects after the changes, without the counted pods."""
@@ -210,11 +206,8 @@ class CapacityCounter:
         first_phase, *later_phases = in_phases(changes, api_state)
         apply_phase(api_state, first_phase)
         api_state.later_phases = [partial(apply_phase, changes=phase) for phase in later_phases]
-        simulator = Simulator.start(api_state, self._base_session, self._options, pending=request.place_pending)
+        simulator = Simulator.start(api_state, self._base_session, self._options, pending=True)
         session = simulator.session
-        ignored_pending = (
-            0 if request.place_pending else sum(not record.pod.is_terminating for record in session.pending())
-        )
         simulator.settle()
         if on_settled is not None:
             on_settled(SimulationResult(simulator, SimulationSpec(changes=request.changes), self._base_session))
@@ -274,7 +267,6 @@ class CapacityCounter:
             session,
             utilization_before,
             utilization_after,
-            ignored_pending,
             daemon_set_pod_counts,
             api_state,
             growth.pods_without_new_node,

@@ -184,10 +184,14 @@ def _evict(api_state: ApiState, pods: Sequence[Pod], place: Place | None) -> Non
 
 @dataclass(frozen=True, slots=True)
 class RemoveNode(Change):
-    """Fail nodes without draining them. `mode` selects whether they are deleted or become unreachable."""
+    """Fail nodes without draining them. `mode` selects whether they are deleted or become unreachable.
+
+    With `is_mode_assumed`, the other mode is checked too.
+    """
 
     nodes: str
     mode: FailMode = FailMode.GONE
+    is_mode_assumed: bool = field(default=False, compare=False, repr=False)
 
     def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
@@ -198,14 +202,23 @@ class RemoveNode(Change):
         return True
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, init=False)
 class FailDomain(Change):
-    """Fail all nodes with a label value, such as a zone. With `is_mode_assumed`, the other mode is checked too."""
+    """Fail all nodes with a label value, such as a zone.
+
+    Without a `mode`, they are deleted. Then, or with `is_mode_assumed`, the other mode is checked too.
+    """
 
     key: str
     value: str
-    mode: FailMode = FailMode.GONE
-    is_mode_assumed: bool = field(default=False, compare=False, repr=False)
+    mode: FailMode
+    is_mode_assumed: bool = field(compare=False, repr=False)
+
+    def __init__(self, key: str, value: str, mode: FailMode | None = None, is_mode_assumed: bool = False) -> None:
+        object.__setattr__(self, "key", key)
+        object.__setattr__(self, "value", value)
+        object.__setattr__(self, "mode", mode or FailMode.GONE)
+        object.__setattr__(self, "is_mode_assumed", is_mode_assumed or mode is None)
 
     def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""

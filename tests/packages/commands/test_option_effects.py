@@ -393,7 +393,6 @@ CAPACITY_AND_PLAN = [
     Effect("--limit 2", field("sets"), 4, 2),
     blocks("--target 5"),
     turns_on("--shape like=b1", has("tried"), "--target 5"),
-    blocks("--pending", "-c pending.json"),
     Effect("--proportions 3:1", field("sets"), 2, 1, "shop/deployment/web"),
     unblocks("--catalogue types.json"),
     blocks("--max-cost 0.5", PRICED),
@@ -455,6 +454,7 @@ EFFECTS = [
 ]
 
 WITHOUT_EFFECT = {
+    ("capacity", "--pending"),  # always enabled
     # These commands select no pods by namespace, and their reports say so.
     ("capacity", "--all-namespaces"),
     ("compare", "--all-namespaces"),

@@ -344,12 +344,10 @@ def test_invalid_headroom_is_a_usage_error(text):
         parse_headroom(text)
 
 
-def test_pending_pods_use_capacity_only_with_place_pending():
-    cluster = [node("n1", cpu="4"), pod("waits", cpu="3")]
+def test_pending_pods_use_capacity_first():
+    cluster = [node("n1", cpu="4"), pod("waits", cpu="3"), pod("too-large", cpu="5")]
 
-    assert capacity(cluster, replica_source(pod("m", cpu="1"))).fill_result.sets == 4
-    assert capacity(cluster, replica_source(pod("m", cpu="1"))).pending == 1
-    assert capacity(cluster, replica_source(pod("m", cpu="1")), place_pending=True).fill_result.sets == 1
+    assert capacity(cluster, replica_source(pod("m", cpu="1"))).fill_result.sets == 1
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "ReplicaSet", "StatefulSet", "Job"])

@@ -131,7 +131,7 @@ def _pods_with_several_claims(result: SimulationResult | None) -> Iterator[str]:
 @runs_on(Disruptions)
 def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
     """Report a failure that the cluster survives only in the default mode."""
-    if not disruptions.survival.is_mode_assumed or disruptions.cluster.options.orders == 1:
+    if not disruptions.survival.is_mode_assumed:
         return
     if disruptions.restarted is None:
         if failure := _failure_of_question(disruptions):
@@ -186,9 +186,8 @@ def _failure_of_question(disruptions: Disruptions) -> FatalFailure | None:
 
     api_state = disruptions.result.api_state
     reach = disruptions.reach
-    tolerance = replace(
-        disruptions.survival, unreached=_cloud_nodes(api_state).union(reach.spared_nodes if reach else ())
-    )
+    spared = disruptions.survival.unreached.union(_cloud_nodes(api_state), reach.spared_nodes if reach else ())
+    tolerance = replace(disruptions.survival, unreached=spared)
     workloads = set(map(api_state.workload_of, api_state.pods)) if reach else None
     while True:
         with disruptions.result.simulator.fork() as fork:

@@ -13,6 +13,7 @@ from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.diagnosis.causes.base import BlockedWorkload, named
 from kschedctl.diagnosis.causes.stages.registry import cause_of_reason
 from kschedctl.diagnosis.findings.checks.cuts import cut_findings
+from kschedctl.diagnosis.findings.checks.orders import assumed_fail_mode
 from kschedctl.diagnosis.findings.subjects import Disruptions
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
@@ -64,9 +65,10 @@ class _DiagnosedLoss(Struct, frozen=True):
 
 
 class PoolLosses:
-    """Reads the node losses of a `judge` by pool."""
+    """Reads the node losses of a `judge` by pool. If `is_mode_assumed`, a pool must also survive nodes that stay."""
 
-    def __init__(self, cluster: Cluster, judge: LossJudge, observer: Observer) -> None:
+    def __init__(self, cluster: Cluster, judge: LossJudge, observer: Observer, *, is_mode_assumed: bool) -> None:
+        self._is_mode_assumed = is_mode_assumed
         self._cluster = cluster
         self._judge = judge
         self._observer = observer
@@ -100,10 +102,10 @@ class PoolLosses:
                 losses, lambda failure: not unjudged.issuperset(tolerance.counted(failure).workloads)
             )
             if not verdicts:
-                return self._survived(report, trials)
+                return self._survived(report, trials, tolerance)
             worst = self._diagnosed(verdicts[0].failure, tolerance, verdicts[0].failed_orders[0])
             if not worst.blocked:
-                return self._survived(report, [*trials, worst])
+                return self._survived(report, [*trials, worst], tolerance)
             failed = [worst]
             report = replace(report, depends_on_order=not verdicts[0].fails)
         failed.sort(key=lambda trial: (not trial.lacks_capacity, -len(trial.blocked), trial.node))
@@ -119,14 +121,31 @@ class PoolLosses:
         report = _with_failures(replace(report, survives_with_autoscaler=True), failed)
         return _with_new_nodes(report, (preview.failure.new_nodes for preview in previews))
 
-    def _survived(self, report: PoolNodeLoss, trials: Sequence[_DiagnosedLoss]) -> PoolNodeLoss:
+    def _survived(
+        self, report: PoolNodeLoss, trials: Sequence[_DiagnosedLoss], tolerance: FailureTolerance
+    ) -> PoolNodeLoss:
         """Report a pool in which no loss has failed. That is no yes if pods or orders were left out."""
         cuts = self._judge.cuts if any(self._judge.is_cut(trial.failure) for trial in trials) else ()
         doubts = [doubt for trial in trials for doubt in trial.doubts]
         doubts += (caveat_of(finding, self._cluster.allowed_caveats) for finding in cut_findings(cuts))
         is_complete = not (cuts or any(trial.unjudged for trial in trials))
+        if is_complete and (mode_doubt := self._doubt_about_mode(trials, tolerance)):
+            is_complete = False
+            doubts = [mode_doubt]
         report = replace(report, survives=True if is_complete else None, doubt=next(iter(doubts), None))
         return _with_new_nodes(report, (self._judge.most_new_nodes(trial.failure) for trial in trials))
+
+    def _doubt_about_mode(self, trials: Sequence[_DiagnosedLoss], tolerance: FailureTolerance) -> Caveat | None:
+        """Lose the nodes of some trials again, but leave them in the cluster."""
+        if not self._is_mode_assumed:
+            return None
+        simulator = self._judge.settled
+        others = frozenset(node.name for node in simulator.api_state.nodes).difference(trial.node for trial in trials)
+        survival = replace(tolerance, nodes=1, is_mode_assumed=True, unreached=others)
+        settled = SimulationResult(simulator, SimulationSpec(), self._cluster.session)
+        findings = assumed_fail_mode(Disruptions(self._cluster.input, settled, survival, is_survived=True))
+        doubts = (caveat_of(finding, self._cluster.allowed_caveats) for finding in findings)
+        return next((doubt for doubt in doubts if doubt.is_open), None)
 
     def _diagnosed(
         self, loss: FatalFailure, tolerance: FailureTolerance, order: int = 0, *, is_preview: bool = False
