@@ -11,9 +11,12 @@ from msgspec import Struct
 from kschedctl.control_plane.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.nodes.node_pools import pool_or_instance_type
+from kschedctl.objects.pods.tolerations import is_tolerated
+from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.observer import SILENT, Observer
 from kschedctl.simulation.nodes.lifecycle import remove_nodes
 from kschedctl.simulation.order import EventOrder
@@ -34,6 +37,7 @@ from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 
 _STUCK_DRAIN: Final = KeepReason(KeepReasonCode.DRAIN, "Its drain would not complete")
 _RACING_DRAIN: Final = KeepReason(KeepReasonCode.DRAIN, "Its pods are rescheduled only in some orders of events")
+_CORDON: Final = Taint(key=CORDON_TAINT, effect="NoSchedule")
 _RETREAT: Final = 0.01
 """The share of a cluster's nodes that a failed plan gives up, since each attempt drains all nodes again."""
 
@@ -74,14 +78,15 @@ class RemovalCheck(Struct, frozen=True):
         """Return the node that saves least among those with which a failure leaves the fewest pods pending."""
         cluster = drained.session.cluster
         # Empty nodes of one kind help alike, so only the last of each is tried.
-        kinds = group_pairs((node_kind(cluster, name), name) for name in reversed(drained.nodes))
+        closed = _closed_nodes(drained)
+        kinds = group_pairs(((node_kind(cluster, name), name in closed), name) for name in reversed(drained.nodes))
         pending_counts = {}
         for name, *_ in kinds.values():
             with _keeping(drained, [name]) as smaller:
                 if not (repeated := fatal_again(failure, smaller, self.survival)):
                     return name
             pending_counts[name] = pod_count(repeated.pending)
-        return min(pending_counts, key=pending_counts.__getitem__)
+        return min(pending_counts, key=lambda name: (pending_counts[name], name in closed))
 
     def cuts(self, drained: DrainSimulation) -> Sequence[Cut]:
         """Return what `run` has left out for a round."""
@@ -103,6 +108,8 @@ class RemovalCheck(Struct, frozen=True):
             return problem_after(drain(first.base_session, options, nodes, one_by_one=True, spec=spec), orders)
 
         others = orders.all if self.survival.is_required else orders.affordable
+        if _closed_nodes(first).issuperset(first.nodes):
+            others = []  # no pod moves and no free capacity goes, so they could only show today's risks
         return problem_after(first, orders) or orders.first_problem(others, problem_in)
 
     def _needed_nodes(self, drained: DrainSimulation, orders: PlanOrders) -> dict[str, KeepReason]:
@@ -120,7 +127,9 @@ class RemovalCheck(Struct, frozen=True):
         order = drained.spec.order
         orders.let_time_pass(drained.simulator, order)
         needed: dict[str, KeepReason] = {}
-        while len(needed) < len(drained.nodes):
+        # What fails without the closed nodes alone shows when the next attempt has only those.
+        usable = set(drained.nodes) - _closed_nodes(drained) or set(drained.nodes)
+        while not usable.issubset(needed):
             with _keeping(drained, needed) as smaller:
                 restart = self.restarts.broken_again(smaller) if needed else orders.broken_restart(smaller, order)
             if restart is None:
@@ -129,13 +138,28 @@ class RemovalCheck(Struct, frozen=True):
         return needed
 
     def _node_for(self, restart: BrokenRestart, drained: DrainSimulation, kept: Collection[str]) -> str:
-        """Return the node that saves least among those that let a restart succeed, or else among all."""
+        """Return the node that saves least among those that let a restart succeed, or else among the open ones."""
         candidates = [name for name in reversed(drained.nodes) if name not in kept]
         for name in candidates:
             with _keeping(drained, [*kept, name]) as smaller:
                 if not self.restarts.is_broken(restart, smaller):
                     return name
-        return candidates[0]
+        return min(candidates, key=_closed_nodes(drained).__contains__)
+
+
+def _closed_nodes(drained: DrainSimulation) -> set[str]:
+    """Return the drained nodes that were already cordoned and empty, unless some pod could still use them."""
+    empty = _cordoned_before(drained) - {pod.node for pod in drained.pods if pod.wave}
+    movable = filter(is_recreated, drained.api_state.pods) if empty else ()
+    return set() if any(is_tolerated(pod.spec.tolerations, _CORDON) for pod in movable) else empty
+
+
+def _cordoned_before(drained: DrainSimulation) -> set[str]:
+    return {name for name in drained.nodes if _is_cordoned(drained.base_session.cluster, name)}
+
+
+def _is_cordoned(cluster: ClusterState, name: str) -> bool:
+    return bool(cluster.nodes.objects[cluster.nodes.row_of[name]].spec.unschedulable)
 
 
 def _retreat(cluster: ClusterState, leaving: Sequence[str], needed: dict[str, KeepReason]) -> dict[str, KeepReason]:
@@ -144,7 +168,8 @@ def _retreat(cluster: ClusterState, leaving: Sequence[str], needed: dict[str, Ke
     if reason.code is KeepReasonCode.DRAIN:
         return needed
     kind = pool_and_size(cluster, name)
-    peers = [other for other in reversed(leaving) if other not in needed and pool_and_size(cluster, other) == kind]
+    others = (other for other in reversed(leaving) if other not in needed and not _is_cordoned(cluster, other))
+    peers = [other for other in others if pool_and_size(cluster, other) == kind]
     count = min(int(cluster.nodes.count * _RETREAT) - len(needed), len(peers) // 2)
     return needed | dict.fromkeys(peers[: max(count, 0)], reason.for_similar_node())
 
@@ -190,7 +215,7 @@ def without_nodes(simulator: Simulator, nodes: Iterable[str]) -> Iterator[Simula
 @contextmanager
 def _keeping(drained: DrainSimulation, kept: Collection[str]) -> Iterator[Simulator]:
     with without_nodes(drained.simulator, (name for name in drained.nodes if name not in kept)) as fork:
-        for name in kept:
+        for name in sorted(set(kept) - _cordoned_before(drained)):
             Cordon(name, cordoned=False).apply(fork.api_state)
         yield fork
 

@@ -454,7 +454,6 @@ EFFECTS = [
 ]
 
 WITHOUT_EFFECT = {
-    ("capacity", "--pending"),  # always enabled
     # These commands select no pods by namespace, and their reports say so.
     ("capacity", "--all-namespaces"),
     ("compare", "--all-namespaces"),
@@ -465,6 +464,8 @@ WITHOUT_EFFECT = {
     ("sweep", "--no-fixes"),
     # It always counts the autoscalers.
     ("check", "--autoscale"),
+    # It always counts the pending pods.
+    ("capacity", "--pending"),
     # Its output has no color.
     ("conformance", "--no-color"),
 }

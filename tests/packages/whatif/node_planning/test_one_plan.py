@@ -121,6 +121,22 @@ def test_given_count_must_only_fit(options, verdict):
     assert case.report()["verdict"] == verdict
 
 
+def test_empty_node_of_another_pool_stays_if_it_is_the_spare_one():
+    spare = labeled(m.node("spare"), {"pool": "other"})
+    case = shrink([m.node("a1"), m.node("a2"), spare, *web(["a1", "a2"], 3000)])
+    assert case.run().report["nodes"] == []
+
+
+@pytest.mark.parametrize("options", ["", "--survive none"])
+@pytest.mark.parametrize(("is_cordoned", "removed"), [(True, ["retired"]), (False, [])])
+def test_empty_node_stays_only_for_pods_that_could_use_it(options, is_cordoned, removed):
+    retired = labeled(m.node("retired"), {"pool": "old"}) | {"spec": {"unschedulable": is_cordoned}}
+    main = [m.node(name, cpu=5000) for name in ("n1", "n2", "n3")[: 3 if is_cordoned else 2]]
+    pods = [*app("oven", "n1", "n2", cpu=3000), *app("till", "n1", "n2")]
+    report = Case(f"plan --shrink {options}", [retired, *main, *pods, BUDGET]).report()
+    assert [node["name"] for node in report["nodes"]] == removed
+
+
 def test_stored_report_keeps_its_second_plan():
     hosts = ["a1", "a2", "b1"]
     case = shrink([*(m.node(name) for name in hosts), *web(hosts, 1000)])

@@ -62,7 +62,7 @@ def test_minimum_that_is_safe_has_nothing_beside_it(ask):
 @both_plans
 def test_pool_that_survives_no_loss_today_has_no_safety_to_keep(ask):
     pinned = app("web", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}})
-    assert ask(objects=[*pinned, *STORE]).report["safety"]["asToday"] is False
+    assert ask(objects=pinned).report["safety"]["asToday"] is False
 
 
 @both_plans
