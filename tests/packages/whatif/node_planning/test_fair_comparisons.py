@@ -56,20 +56,19 @@ def test_growth_plan_has_the_autoscalers_maximum():
 def test_pool_that_already_lacks_capacity_keeps_what_it_has():
     cluster = [m.node("big", cpu=12000), m.node("used"), m.node("spare")]
     cluster += app("web", "big", "big", "big", "used", cpu=3900, strategy=RECREATE)
-    report = Case("plan --shrink --orders 1", cluster).report()
-    safe = report["safePlan"]
-    assert (len(report["nodes"]), safe["nodes"]) == (1, [])
+    safe = Case("plan --shrink --orders 1", cluster).report()
+    assert (safe["safety"]["minimum"]["nodes"], safe["nodes"]) == (2, [])
     assert any("shop/web pending (due to cpu)" in group["text"] for group in safe["stays"])
 
 
 def test_cluster_keeps_a_second_worker():
-    report = move("", [], "plan --orders 1", nodes=POOL[:2]).report()
-    assert [plan["replacement"]["options"][0]["count"] for plan in (report, report["safePlan"])] == [1, 2]
+    cases = (move("", [], f"plan --orders 1 {option}", nodes=POOL[:2]) for option in ("--survive none", ""))
+    assert [options(case)[0]["count"] for case in cases] == [1, 2]
 
 
 def test_control_plane_keeps_its_size():
     members = [labeled(node, {"node-role.kubernetes.io/control-plane": ""}) for node in POOL[:3]]
-    assert {row["count"] for row in options(move("", [], "plan --orders 1", nodes=members))} == {3}
+    assert {row["count"] for row in options(move("", [], "plan --orders 1 --survive none", nodes=members))} == {3}
     assert "cannot shrink" in cli.run(*move("large:2", [], nodes=members).arguments, exit_codes=(2,)).stderr
 
 

@@ -53,13 +53,14 @@ def test_nodes_without_a_price_are_listed():
     assert Case(f"{PLAN} --shrink --catalogue types.json", objects, types=catalogue).report()["unpriced"] == ["odd"]
 
 
-def test_drainable_is_what_a_plan_without_the_protections_removes():
+@pytest.mark.parametrize(("options", "count"), [("", 0), ("--survive none", 2)])
+def test_drainable_is_what_a_plan_without_the_protections_removes(options, count):
     annotations = {"cluster-autoscaler.kubernetes.io/scale-down-disabled": "true"}
     protected = [patched(node, metadata={"annotations": annotations}) for node in POOL]
     web = app("web", *NODES, cpu=1200)
-    report = Case("plan --shrink --orders 3", [*protected, *web]).run().report
-    unprotected = Case("plan --shrink --orders 3", [*POOL, *web]).report()
-    assert (report["drainable"], report["drainableEstimate"]) == (len(unprotected["nodes"]), None)
+    report = Case(f"plan --shrink --orders 3 {options}", [*protected, *web]).run().report
+    unprotected = Case(f"plan --shrink --orders 3 {options}", [*POOL, *web]).report()
+    assert (report["drainable"], report["drainableEstimate"]) == (len(unprotected["nodes"]), None) == (count, None)
 
 
 @pytest.mark.parametrize(("change", "accepted"), [("--scale deploy/web=6 -n shop", ["db"]), ("", [])])

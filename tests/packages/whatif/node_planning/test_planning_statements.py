@@ -10,7 +10,7 @@ from tests.support.cases import Case, container
 from tests.support.check_clusters import NODES, app, hpa, nodes, running
 from tests.support.findings import unknown_codes
 from tests.support.input_files import write_files
-from tests.support.node_pools import POOL, RECREATE, move
+from tests.support.node_pools import RECREATE, move
 from tests.support.recommendations import scan
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -26,12 +26,11 @@ def test_rollout_that_worsens_a_node_loss_does_not_make_the_bare_minimum_the_pla
     on_batch = {"nodeSelector": {"pool": "batch"}, "tolerations": [{"operator": "Exists"}]}
     batch = [m.node(name, tainted=True) for name in "xy"]
     batch += app("job", *"xxyy", cpu=1200 if is_failing_today else 900, pod=on_batch, strategy=RECREATE)
-    cluster = [*POOL, *batch, *app("web", *NODES, cpu=1500, strategy=RECREATE)]
+    cluster = [*map(m.node, NODES), *batch, *app("web", *NODES, cpu=1500, strategy=RECREATE)]
     command = f"plan --shrink --orders 2 --right-size krr.json {option}"
     report = Case(command, cluster, krr={"scans": [scan("job", 1.8)]}).report()
 
-    safe = report if option else report["safePlan"]
-    assert (len(safe["nodes"]), safe["safety"]["minimum"]["nodes"]) == (int(is_failing_today), 4)
+    assert (len(report["nodes"]), report["safety"]["minimum"]["nodes"]) == (int(is_failing_today), 4)
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,7 @@ def app(name, hosts, cpu, **pod):
 
 
 WEB = app("web", list(ZONES), 1500)
-"""Two of these pods fill a node, so that six nodes are the minimum, and a seventh is spare."""
+"""Two of these pods fill a node, so that six nodes are the minimum, and nine survive the loss of a zone."""
 
 
 def mixed(seed):
@@ -48,7 +48,7 @@ def mixed(seed):
 
 
 def safe_plan(command, objects=WEB, options=""):
-    return Case(f"plan {command} --survive today {options}", [*NODES, *objects]).run().report
+    return Case(f"plan {command} {options}", [*NODES, *objects]).run().report
 
 
 def pool_size(report):
@@ -69,25 +69,25 @@ def test_safe_plan_is_verified_in_every_order_whatever_it_costs(command, monkeyp
     fatal_failure = PlanOrders.fatal_failure
 
     def recorded(self, survival, moved, order):
-        if (failure := fatal_failure(self, survival, moved, order)) is None and len(moved.api_state.nodes) == 7:
+        if (failure := fatal_failure(self, survival, moved, order)) is None and len(moved.api_state.nodes) == 9:
             survived.add(order.seed)
         return failure
 
     monkeypatch.setattr(PlanOrders, "fatal_failure", recorded)
     report = safe_plan(command, options="--jobs 1")
-    assert (pool_size(report), unknown_codes(report), survived) == (7, set(), set(range(12)))
+    assert (pool_size(report), unknown_codes(report), survived) == (9, set(), set(range(12)))
 
 
 @both_plans
 @pytest.mark.parametrize("risk", [None, EstimatedRisk(DisruptionKind.NODE_LOSS, "cpu", needs_bad_luck=False)])
 def test_simulation_corrects_a_model_that_is_always_wrong(command, risk, monkeypatch):
     monkeypatch.setattr(RiskEstimator, "_first_risk", lambda *_: risk)
-    assert pool_size(safe_plan(command, options="--orders 1")) == 7
+    assert pool_size(safe_plan(command, options="--orders 1")) == 9
 
 
 @both_plans
 def test_rule_that_the_model_ignores_still_sizes_the_plan(command):
-    apart = [obj for name in list(ZONES)[:8] for obj in app(name, [name], 100)]
+    apart = [obj for name in list(ZONES)[:6] for obj in app(name, [name], 100)]
     for obj in apart:
         spec = obj["spec"].get("template", obj)["spec"]
         spec["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
@@ -98,11 +98,10 @@ def test_rule_that_the_model_ignores_still_sizes_the_plan(command):
 @pytest.mark.parametrize("seed", range(4))
 def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp_path, monkeypatch):
     cluster = loaded(tmp_path, mixed(seed))
-    whole = consolidate(cluster, ConsolidationQuestion())
     monkeypatch.delattr(RemovalSearch, "nodes")
-    shown = consolidate(cluster, ConsolidationQuestion(prefers_safe_plan=True, allows_estimates=True))
-    assert shown.nodes == whole.safe_plan.nodes
-    assert (whole.safe_plan.safety.minimum.verified, shown.safety.minimum.verified) == (True, False)
+    whole = consolidate(cluster, ConsolidationQuestion())
+    shown = consolidate(cluster, ConsolidationQuestion(allows_estimates=True))
+    assert (shown.nodes, shown.safety) == (whole.nodes, whole.safety)
     removed = [node.name for node in shown.nodes]
     assert sorted([*removed, *(name for group in shown.stays for name in group.nodes)]) == sorted(ZONES)
     assert list(failures(cluster.session, [], removed)) == []
@@ -111,7 +110,7 @@ def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp
 @pytest.mark.parametrize(("replicas", "codes"), [(20, (0, 0)), (22, (0, 1)), (24, (1, 1))])
 def test_screen_and_json_have_the_same_exit_code(replicas, codes):
     case = Case("plan --shrink --orders 1", [*NODES, *app("web", [*ZONES, *ZONES][:replicas], 1500)])
-    for options, code in zip(([], ["--survive", "today"]), codes, strict=True):
+    for options, code in zip((["--survive", "none"], []), codes, strict=True):
         assert (case.run(*options).exit_code, cli.run(*case.arguments, *options).exit_code) == (code, code)
 
 
@@ -147,7 +146,8 @@ def test_full_zone_does_not_keep_the_nodes_of_other_zones():
     in_a = [name for name, zone in ZONES.items() if zone == "a"]
     zonal = app("zonal", [*in_a, *in_a[:2]], 1500, nodeSelector={m.ZONE: "a"})
     report = safe_plan("--shrink", [*zonal, *app("web", list(ZONES), 10)], "--orders 1")
-    assert {node["name"] for node in report["nodes"]} == ZONES.keys() - in_a
+    kept = ZONES.keys() - {node["name"] for node in report["nodes"]}
+    assert (kept > set(in_a), len(kept)) == (True, len(in_a) + 1)  # web needs that one if zone a is lost
 
 
 @pytest.mark.slow

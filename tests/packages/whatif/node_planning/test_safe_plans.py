@@ -59,10 +59,10 @@ def test_minimum_that_is_safe_has_nothing_beside_it(ask):
     assert (pool_size(report), report["safety"]["minimum"]) == (3, None)
 
 
-@both_plans
-def test_pool_that_survives_no_loss_today_has_no_safety_to_keep(ask):
+def test_cluster_that_survives_no_loss_today_has_no_safety_to_keep():
     pinned = app("web", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}})
-    assert ask(objects=pinned).report["safety"]["asToday"] is False
+    assert shrunk(objects=pinned).report["safety"]["asToday"] is False
+    assert resized(objects=[*pinned, *STORE]).report["safety"]["asToday"] is False
 
 
 @both_plans
@@ -82,7 +82,7 @@ def test_long_list_skips_the_dear_types_and_verifies_only_the_best():
     report = resized(target="", shapes=[*dear, *SHAPES]).report
     pool = report["replacement"]
     assert [option["verified"] for option in pool["options"]] == [True] + [False] * 9
-    assert (pool["options"][0]["cost"], len(pool["notCompared"])) == (0.6, 33)
+    assert (pool["options"][0]["cost"], len(pool["notCompared"])) == (0.5, 33)
 
 
 @pytest.mark.parametrize(("cpu", "node_type"), [(1000, "medium"), (6000, "large")])
