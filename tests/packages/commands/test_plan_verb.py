@@ -10,10 +10,6 @@ from kschedctl.reports.schema import shipped_schema
 from tests.support.builders import node, pod
 from tests.support.karpenter import ec2
 
-BARE_MINIMUM = (
-    "warning: -o name prints the bare minimum, with which a node loss can leave shop/search and 1 more pending. "
-    "Add --survive today for the recommended plan.\n"
-)
 STORED = Path(__file__).parent / "golden"
 RELEASE = ("fixtures/plan/release.yaml", "-c", "fixtures/plan/cluster.yaml")
 PRICED = ("--catalogue", "fixtures/plan/catalogue.yaml")
@@ -46,7 +42,7 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
 def test_what_is_printed(run, golden, name, arguments, code):
     result = run("plan", *arguments)
 
-    assert (result.code, result.err) == (code, BARE_MINIMUM if name == "shrink-name" else "")
+    assert (result.code, result.err) == (code, "")
     golden(STORED / f"{name}.txt", result.out)
 
 
@@ -78,7 +74,7 @@ def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (("--survive", "racks=1"), "--survive expects nodes=N, zones=N or today, got 'racks=1'"),
+        (("--survive", "racks=1"), "--survive expects nodes=N, zones=N, none or today, got 'racks=1'"),
         (("--headroom", "gpu=1"), "no node has any gpu"),
     ],
 )
@@ -164,7 +160,8 @@ def test_ec2_instance_types_without_prices_minimize_node_count(run, tmp_path, mo
     Path("types.json").write_text(json.dumps({"InstanceTypes": types}))
     arguments = "plan", "pod.json", option, "types.json", "-c", "cluster.json"
 
-    assert run(*arguments, "-o", "name").out == "m5.xlarge a 1\n"
+    added = json.loads(run(*arguments, "-o", "json").out)["nodes"]
+    assert [(nodes["shape"], nodes["zone"], nodes["count"]) for nodes in added] == [("m5.xlarge", "a", 1)]
     assert "the fewest nodes" in run(*arguments).out
     assert "2/3.92" in run(*arguments, "-o", "wide").out  # the tainted node does not count
 

@@ -114,8 +114,8 @@ def test_fix_that_holds_only_for_the_old_pods_has_a_doubt(gate):
         (SURVIVE, 2900, True),
         (SURVIVE, 1000, False),
         ((), 2900, False),
-        (("--shrink",), 2900, True),
-        (("--shrink",), 600, False),
+        (("--shrink", "--survive", "none"), 2900, True),
+        (("--shrink", "--survive", "none"), 600, False),
     ],
 )
 def test_plan_that_lacks_nodes_for_the_next_pods_is_in_doubt(in_tmp_path, flags, size, is_in_doubt):

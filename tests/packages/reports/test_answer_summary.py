@@ -102,16 +102,15 @@ def test_python_api_gives_the_same_summary(command):
 def test_plan_lists_the_nodes_to_add():
     result = ask("plan", release(2, cpu=5000))
 
-    recommended = result.report["safePlan"] or result.report
     assert counts(result) == (2, 2, 0)
-    assert [new["count"] for new in result.report["summary"]["nodesToAdd"]] == [recommended["nodes"][0]["count"]]
+    assert [new["count"] for new in result.report["summary"]["nodesToAdd"]] == [result.report["nodes"][0]["count"]]
 
 
 def test_shrink_lists_the_nodes_of_the_safe_plan():
     report = ask("plan --shrink", release(2, cpu=500), cluster=[m.node(f"n{index}") for index in range(4)]).report
 
-    assert report["summary"]["nodesToRemove"] == [node["name"] for node in report["safePlan"]["nodes"]]
-    assert 0 < len(report["summary"]["nodesToRemove"]) < len(report["nodes"])
+    assert report["summary"]["nodesToRemove"] == [node["name"] for node in report["nodes"]]
+    assert 0 < len(report["nodes"]) < report["total"] - report["safety"]["minimum"]["nodes"]
 
 
 @pytest.mark.parametrize("replicas", [(1,), (1, 1)])

@@ -18,7 +18,7 @@ from tests.support.screen_laws import assert_fits
 WEB = app("web", *NODES, cpu=900, strategy=RECREATE)
 PLANS = {
     "one node type": move("large:1", WEB, "plan --orders 1"),
-    "shrink": Case("plan --shrink --orders 1", [*POOL, *WEB]),
+    "shrink": Case("plan --shrink --orders 1 --survive none", [*POOL, *WEB]),
 }
 
 
@@ -37,7 +37,7 @@ def test_lost_margins_are_never_cut(run, monkeypatch, plan):
         screen = run("view", "report.json", "-o", "table").out
         assert " ".join(warnings) in " ".join(screen.split())
         if plan == "shrink":  # The warnings must not hide the first node to remove.
-            assert f"Removing {report.safe_plan.nodes[0].name}" in " ".join(screen.split())
+            assert f"Removing {report.nodes[0].name}" in " ".join(screen.split())
 
 
 @pytest.mark.usefixtures("in_tmp_path")

@@ -61,7 +61,6 @@ def view(run):
 def large_plan(shrink, seed):
     """Return an estimated plan for 50 of 300 nodes. Pool p4 only receives pods, and p5 has no spare node."""
     rng = random.Random(seed)
-    plan = shrink.safe_plan
     pools = {f"ip-10-42-{index}-17.ec2.internal": f"p{rng.randrange(9)}" for index in range(300)}
     shrinking = [f"p{index}" for index in range(rng.randint(2, 4))]
     removed = rng.sample([name for name, pool in pools.items() if pool in shrinking], 50)
@@ -69,11 +68,11 @@ def large_plan(shrink, seed):
     for name, pool in pools.items():
         before = {"cpu": rng.randrange(1000, 3000)}
         after = None if name in removed else {"cpu": before["cpu"] + 900 * (pool in [*shrinking, "p4"])}
-        rooms.append(replace(plan.rooms[0], name=name, pool=pool, before=before, after=after))
+        rooms.append(replace(shrink.rooms[0], name=name, pool=pool, before=before, after=after))
     kept = [name for name in pools if name not in removed]
     tried = list({pools[name]: name for name in kept}.values())
     return replace(
-        plan,
+        shrink,
         total=300,
         rounds=1,
         bound=None,
@@ -92,11 +91,10 @@ def large_plan(shrink, seed):
 
 @pytest.mark.parametrize("seed", [None, *range(5)])
 def test_rows_totals_and_data_of_a_shrink_agree(shrink, seed):
-    report = shrink if seed is None else large_plan(shrink, seed)
-    plan = report.safe_plan or report
-    rows = table_rows(report)
+    plan = shrink if seed is None else large_plan(shrink, seed)
+    rows = table_rows(plan)
 
-    headline = REPORT_KINDS[report.kind].document(report).verdict.text
+    headline = REPORT_KINDS[plan.kind].document(plan).verdict.text
     assert headline.startswith(f"{len(plan.nodes)} of {sum(int(row['now']) for row in rows)} nodes")
     assert sum(int(row["after"]) for row in rows) == plan.total - len(plan.nodes)
     for row in rows:
@@ -119,9 +117,8 @@ def test_rows_totals_and_data_of_a_shrink_agree(shrink, seed):
     ids=["move", "resize", "grow"],
 )
 def test_row_and_data_of_other_plans_agree(case):
-    report = typed_report(case)
-    plan = report.safe_plan or report
-    (row,) = table_rows(report)
+    plan = typed_report(case)
+    (row,) = table_rows(plan)
 
     removed = plan.replacement.removed if plan.replacement else []
     after = len(POOL) - len(removed) + sum(added.count for added in plan.nodes)
@@ -137,7 +134,7 @@ def test_large_estimated_plan_fits_a_screen(shrink, view, seed):
 
     assert len(screen.splitlines()) <= 24
     assert all(f"\n  {node.pool} " in screen for node in plan.nodes)
-    assert "--survive today -o name -c" in text
+    assert "-o name -c" in text
     assert "about 115 pods pending (about 85 today)" in text
     assert "remove about 60 nodes" in text
     assert "about 5% of the orders" in text
@@ -146,7 +143,7 @@ def test_large_estimated_plan_fits_a_screen(shrink, view, seed):
 
 @pytest.mark.parametrize("kind", ["node", "zone"])
 def test_survival_is_not_claimed_next_to_a_worse_node_loss(shrink, view, kind):
-    plan = replace(shrink.safe_plan, no_longer_survives=[LostTolerance(kind, "a", 2, pods_today=1)])
+    plan = replace(shrink, no_longer_survives=[LostTolerance(kind, "a", 2, pods_today=1)])
     assert ("still come back" in " ".join(view(plan).out.split())) is (kind == "zone")
 
 
@@ -159,14 +156,7 @@ def test_formats_have_one_order(shrink, view, output):
 
 def test_report_without_nodes_has_one_row(shrink):
     (row,) = table_rows(shrink.brief())
-    assert int(row["now"]) - int(row["after"]) == len(shrink.safe_plan.nodes)
-
-
-def test_view_warns_only_if_it_lists_the_bare_minimum(shrink, view):
-    assert "--survive today" in " ".join(view(shrink, "name").err.split())
-    assert "bare minimum" in view(replace(shrink, safe_plan=None), "name").err
-    assert not view(shrink.safe_plan, "name").err
-    assert not view(shrink).err
+    assert int(row["now"]) - int(row["after"]) == len(shrink.nodes)
 
 
 def test_screen_has_every_node_type_to_add(view):

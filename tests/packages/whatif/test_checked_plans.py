@@ -22,7 +22,7 @@ def holds(report):
 
 
 def plan(*objects, flags="--keep a --keep b"):
-    return Case(f"plan --shrink {flags}", [*NODES, *objects]).report()
+    return Case(f"plan --shrink --survive none {flags}", [*NODES, *objects]).report()
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_node_stays_for_data_in_a_host_path(source, mount, has_data):
     objects = app("db", "c", pod={"volumes": [{"name": "data", "hostPath": source}], **mounts})
     drained = Case("drain c", [*NODES, *objects]).report()
     cli.run("snapshot", "convert", "cluster.json", "--to", "snapshot", "-o", "stored.json")
-    stored = cli.run("plan", "--shrink", "--keep", "a", "-c", "stored.json", "-o", "json").report
+    stored = cli.run("plan", "--shrink", "--survive=none", "--keep", "a", "-c", "stored.json", "-o", "json").report
 
     assert ("host-path-data" in [finding["code"] for finding in drained["findings"]]) == has_data
     assert [holds(report).get("c") for report in (plan(*objects), stored)] == ["data" if has_data else None] * 2

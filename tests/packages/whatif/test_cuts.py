@@ -46,7 +46,7 @@ QUESTIONS = {
         "capacity",
         [m.node("old", cpu=9000), *app("large", "old", "old", cpu=3500), *app("small", "old", "old", cpu=1000)],
     ),
-    "shrink": ("plan --shrink --keep big --keep little", OLD_NODE),
+    "shrink": ("plan --shrink --survive none --keep big --keep little", OLD_NODE),
     "replace-pool": ("simulate --replace-pool general=2", OLD_NODE),
 }
 

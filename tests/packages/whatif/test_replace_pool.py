@@ -189,7 +189,7 @@ def test_transaction_moves_the_pods_when_it_settles(tmp_path):
 
 def test_plan_compares_types_and_saves_the_cheapest():
     objects = app("web", *NODES, cpu=1500, strategy={"rollingUpdate": {"maxUnavailable": 0, "maxSurge": 1}})
-    report = planned("", objects, "--save-fix fix.yaml", shapes=[*SHAPES, shape("tiny", 1, 0.01)])
+    report = planned("", objects, "--survive none --save-fix fix.yaml", shapes=[*SHAPES, shape("tiny", 1, 0.01)])
     pool = report["replacement"]
     assert counts(report) == [("small", 5), ("medium", 3), ("large", 2), ("tiny", False)]
     assert [option["limitedBy"] for option in pool["options"][1:]] == [
@@ -203,7 +203,14 @@ def test_plan_compares_types_and_saves_the_cheapest():
 
 
 @pytest.mark.parametrize(
-    ("options", "count"), [("", 2), ("--survive zones=1", 4), ("--headroom cpu=30%", 4), ("--replicas max", 5)]
+    ("options", "count"),
+    [
+        ("", 4),
+        ("--survive none", 2),
+        ("--survive zones=1", 4),
+        ("--survive none --headroom cpu=30%", 4),
+        ("--survive none --replicas max", 5),
+    ],
 )
 def test_plan_finds_the_count_for_its_requirements(options, count):
     assert counts(planned("medium", [*WEB, hpa(10)], options)) == [("medium", count)]
@@ -212,7 +219,7 @@ def test_plan_finds_the_count_for_its_requirements(options, count):
 def test_plan_prefers_a_firm_result_to_a_cheaper_one():
     report = planned(shapes=[shape("m7g.2xlarge", 8, 0.1), SHAPES[2]])
     assert (report["verdict"], counts(report)) == ("yes", [("large", 2), ("m7g.2xlarge", 2)])
-    report = planned("nominal", app("web", *NODES, cpu=900), **NEAR_ESTIMATE)
+    report = planned("nominal", app("web", *NODES, cpu=900), "--survive none", **NEAR_ESTIMATE)
     assert (report["verdict"], counts(report)) == ("yes", [("nominal", 4)])
 
 
@@ -220,7 +227,7 @@ def test_plan_prefers_a_firm_result_to_a_cheaper_one():
     ("options", "limit", "verdict"), [("--max-cost 0.4", 4, "yes"), ("--max-cost 0.3", 4, "no"), ("", 3, "no")]
 )
 def test_plan_keeps_to_limits(options, limit, verdict):
-    report = planned("small", WEB, options, shapes=[shape("small", 2, 0.1, limit=limit)])
+    report = planned("small", WEB, f"--survive none {options}", shapes=[shape("small", 2, 0.1, limit=limit)])
     assert (report["verdict"], bool(report["fixes"])) == (verdict, verdict == "yes")
 
 
@@ -237,7 +244,7 @@ def test_fix_for_too_few_nodes_is_a_larger_count():
 
 
 def test_shrinking_starts_from_the_new_pool():
-    report = planned("large:3", WEB, "--shrink")
+    report = planned("large:3", WEB, "--shrink --survive none")
     assert (report["total"], report["cost"], len(report["nodes"])) == (3, 1.05, 2)
 
 

@@ -177,7 +177,7 @@ def test_shrink_compares_three_sizes_and_saves_the_patches(golden):
     sizes = [comparison[name] for name in ("today", "shrinkAlone", "both")]
     saved = cli.run("simulate", "-c", "cluster.json", "--changes", "fix.yaml", "-o", "json").report
 
-    assert [(size["nodes"], size["cost"]) for size in sizes] == [(5, 2.5), (4, 2), (2, 1)]
+    assert [(size["nodes"], size["cost"]) for size in sizes] == [(5, 2.5), (5, 2.5), (3, 1.5)]
     assert [(row["workload"]["name"], row["shareOfSaving"]) for row in comparison["workloads"]] == [
         ("web", 0.9167),
         ("api", 0.0833),
@@ -209,7 +209,7 @@ def test_cron_jobs_must_fit_but_need_not_run_together(cpu, removed):
     jobs = [patched(cron_job(3000), metadata={"name": name}) for name in ("daily", "weekly")]
     scans = [scan(name, cpu, kind="CronJob") for name in ("daily", "weekly")]
 
-    assert len(case(SHRINK, [*jobs, *app("web", "a1")], *scans).report()["nodes"]) == removed
+    assert len(case(f"{SHRINK} --survive none", [*jobs, *app("web", "a1")], *scans).report()["nodes"]) == removed
 
 
 @pytest.mark.parametrize(("resized", "findings"), [("db", ["right-size-placement"]), ("web", [])])

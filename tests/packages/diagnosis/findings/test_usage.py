@@ -28,7 +28,7 @@ def app(name, node, usage, request=1024):
     return objects if usage is None else u.using(objects, main=(10, usage))
 
 
-@pytest.mark.parametrize("command", ["drain a1", "simulate --drain a1", "plan --shrink --keep b1"])
+@pytest.mark.parametrize("command", ["drain a1", "simulate --drain a1", "plan --shrink --survive none --keep b1"])
 @pytest.mark.parametrize(
     ("moved", "resident", "expected"),
     [
@@ -73,18 +73,17 @@ def test_resized_pods_keep_their_usage_in_a_plan():
     cluster = [*NODES, *app("moved", "a1", 4000, 4096), *app("resident", "b1", 4000, 4096)]
     release = [u.deployment(name, 1, u.container(memory=512)) for name in ("moved", "resident")]
 
-    assert not doubts("plan --shrink", cluster)
-    assert doubts("plan --shrink", cluster, release)
+    assert not doubts("plan --shrink --survive none", cluster)
+    assert doubts("plan --shrink --survive none", cluster, release)
 
 
 @pytest.mark.parametrize(("usage", "verdicts"), [(2500, ["unknown", "yes"]), (3900, ["unknown", "unknown"])])
 def test_smallest_and_recommended_plan_each_have_their_own_doubt(usage, verdicts):
     cluster = [*NODES, u.node("c1"), *u.using(u.app("indexer", ["a1", "b1", "c1"]), main=(10, usage))]
 
-    report = cli.ask_json("plan --shrink --allow-caveat kind-absent", cluster).report
+    cases = [Case(f"plan --shrink --allow-caveat kind-absent {option}", cluster) for option in ("--survive none", "")]
 
-    assert [report["verdict"], report["safePlan"]["verdict"]] == verdicts
-    assert MEMORY in [caveat["code"] for caveat in report["safePlan"]["findings"]]
+    assert [case.report()["verdict"] for case in cases] == verdicts
 
 
 @pytest.mark.parametrize("command", ["check", "capacity", "simulate --fail-domain kubernetes.io/hostname=a1"])
