@@ -77,7 +77,7 @@ def large_plan(shrink, seed):
         rounds=1,
         bound=None,
         rooms=rooms,
-        nodes=[replace(plan.nodes[0], name=name, pool=pools[name]) for name in removed],
+        nodes=[replace(shrink.nodes[0], name=name, pool=pools[name]) for name in removed],
         stays=[
             StayingNodes("failure", "Untried", [name for name in kept if name not in tried], [], tried=False),
             StayingNodes("failure", REASON, tried, []),
