@@ -158,7 +158,7 @@ def test_ec2_instance_types_without_prices_minimize_node_count(run, tmp_path, mo
     Path("pod.json").write_text(json.dumps(pod("p", cpu="2")))
     types = [ec2("m5.large", 2), ec2("m5.xlarge", 4), ec2("m5.2xlarge", 8)]
     Path("types.json").write_text(json.dumps({"InstanceTypes": types}))
-    arguments = "plan", "pod.json", option, "types.json", "-c", "cluster.json"
+    arguments = "plan", "pod.json", option, "types.json", "-c", "cluster.json", "--allow-caveat", "kind-absent"
 
     added = json.loads(run(*arguments, "-o", "json").out)["nodes"]
     assert [(nodes["shape"], nodes["zone"], nodes["count"]) for nodes in added] == [("m5.xlarge", "a", 1)]

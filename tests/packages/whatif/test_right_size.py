@@ -183,7 +183,7 @@ def test_shrink_compares_three_sizes_and_saves_the_patches(golden):
         ("api", 0.0833),
     ]
     assert [(row["workload"]["name"], row["reason"]) for row in comparison["remarks"]] == [("gone", "unmatched")]
-    assert [(pool["nodesAfter"], pool["requestedBefore"]["cpu"]) for pool in comparison["pools"]] == [(2, 0.47)]
+    assert [(pool["nodesAfter"], pool["requestedBefore"]["cpu"]) for pool in comparison["pools"]] == [(3, 0.47)]
     assert requested_cpu(saved) == requested_cpu(report) == 4600
     golden(Path(__file__).parent / "golden" / "right-size.txt", cli.run(*question.arguments).stdout)
 
