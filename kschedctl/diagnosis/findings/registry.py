@@ -49,6 +49,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "rollouts",
         "starts",
         "trials",
+        "unexported_quotas",
         "upgrades",
         "waits",
     }

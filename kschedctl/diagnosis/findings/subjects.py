@@ -250,6 +250,7 @@ class CreatedPods(Subject, frozen=True):
         with_resizes: Whether the result includes the preemptions of deferred resizes.
         is_trial: Whether the pods belong to a trial that the report does not show.
         refused: The pods that got no further than admission, with what it has found.
+        chosen_node: The node of a pod that was evaluated alone, and so is not bound to it.
     """
 
     cluster: ClusterInput
@@ -264,6 +265,7 @@ class CreatedPods(Subject, frozen=True):
     with_resizes: bool = False
     is_trial: bool = False
     refused: Sequence[tuple[Pod, tuple[RuleViolation, ...]]] = ()
+    chosen_node: str | None = None
 
     @property
     def has_notes(self) -> bool:
@@ -329,10 +331,16 @@ class SinglePod(Subject, frozen=True):
             {self.pod.full_name: cause} if cause else {},
             with_groups=self.with_groups,
             with_resizes=self.is_resize,
+            chosen_node=None if decision is None else _chosen_node(decision),
             refused=[
                 (pod, self.result.violations) for pod in rejected_pods if isinstance(self.result, AdmissionRejection)
             ],
         )
+
+
+def _chosen_node(decision: Decision) -> str | None:
+    row = decision.preemption.nominated if decision.preemption else None
+    return decision.selected_node if row is None else decision.node_names[row]
 
 
 class SettledCluster(Subject, frozen=True):

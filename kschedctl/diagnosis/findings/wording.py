@@ -18,6 +18,15 @@ NEW_SNAPSHOT: Final = "kschedctl snapshot take -o new-snapshot.json.gz"
 GRANT_ACCESS: Final = "Ask an administrator for the role that this command prints, and read the cluster again"
 PRINT_ROLE: Final = "kschedctl snapshot rbac"
 EXPORT_STEP: Final = "Export the missing objects, and add that file with another -c"
+_BROAD_EXPORT: Final = {
+    "resourcequotas": "resourcequotas",
+    "limitranges": "limitranges",
+    "poddisruptionbudgets": "pdb",
+    "daemonsets": "ds",
+    "serviceaccounts": "sa",
+    "priorityclasses": "priorityclasses",
+}
+"""Kinds that are exported only together, each with a name that fits the line. The last two show that it was done."""
 
 _SHORT_KINDS: Final = {"PersistentVolumeClaim": "PVC", "PodDisruptionBudget": "PDB", "HorizontalPodAutoscaler": "HPA"}
 _MAX_NAMES: Final = 5
@@ -76,6 +85,8 @@ def export_command(*resources: str) -> str:
     """Return the command for `EXPORT_STEP`."""
     if "persistentvolumeclaims" in resources:  # without these, every PVC would look broken
         resources = tuple(dict.fromkeys((*resources, "persistentvolumes", "storageclasses.storage.k8s.io")))
+    if not _BROAD_EXPORT.keys().isdisjoint(resources):
+        resources = (*resources, *(name for plural, name in _BROAD_EXPORT.items() if plural not in resources))
     return f"kubectl get {','.join(resources)} -A -o yaml > exported-{resources[0].partition('.')[0]}.yaml"
 
 

@@ -328,7 +328,8 @@ CASES["kind-absent"] = {
     "PDBs of a drain": (UNKNOWN, drain(LIVE)),
     "ReplicaSet of a pod": (NOTE, simulate([], app("web", "")[-1:])),
     "pod has its own spreading": (NOTHING, simulate([], app("web", "", pod=m.zone_spread("web"))[-1:])),
-    "CSINodes of a volume": (UNKNOWN, simulate([web(**MOUNT, **ON_A1)], attached())),
+    "CSINodes of a volume": (UNKNOWN, simulate([web(**MOUNT, **ON_A1)], attached()[:3])),
+    "its node has that volume already": (NOTE, simulate([web(**MOUNT, **ON_A1)], attached())),
     "CSINodes of an ephemeral volume": (
         UNKNOWN,
         simulate([web(volumes=[m.EPHEMERAL_VOLUME])], [*LIVE, m.storage_class()]),
@@ -341,6 +342,16 @@ CASES["kind-absent"] = {
     "term about other pods": (NOTHING, simulate([POD], app("api", "a1", pod=repelling("web", **NOT_SHOP)))),
     "ReplicaSet of an unavailable Deployment": (UNKNOWN, explain([], [UNAVAILABLE, s.pod("solo")])),
     "available Deployment": (NOTHING, explain([], [WEB, s.pod("solo")])),
+}
+
+EXPORTED = [patched(node, metadata={"resourceVersion": "7"}) for node in NODES]
+CASES["kind-absent"]["quotas of new pods"] = (UNKNOWN, simulate([WEB], nodes=EXPORTED))
+CASES["quotas-absent"] = {
+    "new image": (NOTE, simulate([web(image="example.com/app:2")], app("web", "a1"), nodes=EXPORTED)),
+    "exported quota": (
+        NOTHING,
+        simulate([web(image="example.com/app:2")], [*app("web", "a1"), m.quota({"pods": "9"})], nodes=EXPORTED),
+    ),
 }
 
 NO_LIMIT = {"allocatable": {"pods": None}, "capacity": {"pods": None}}

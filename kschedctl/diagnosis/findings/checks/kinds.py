@@ -8,7 +8,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES, workload_key
-from kschedctl.diagnosis.findings.finding import Excuse, Finding, Prominence, Weight, unknown_if
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
+from kschedctl.diagnosis.findings.attach_limits import stays_within_known_limits
+from kschedctl.diagnosis.findings.export_breadth import is_broad_export
+from kschedctl.diagnosis.findings.finding import ChangeableAnswer, Excuse, Finding, Prominence, Weight, unknown_if
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.required_kinds import Reading, readings_of
 from kschedctl.diagnosis.findings.subjects import NO_NODES, AppliedObjects, ClusterInput, CreatedPods
@@ -36,7 +39,7 @@ from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.reporting.wording import Wording
-from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
+from kschedctl.objects.storage import CsiDriver, CsiNode, PersistentVolumeClaim
 from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.stages import Stage
@@ -52,7 +55,7 @@ KIND_ABSENT = register(
     "kind-absent",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "The input files have no objects of a kind that the result depends on.",
+    "The input files have no objects of a kind that the result depends on. A note if they show that none can decide.",
     "the input lacks a kind that matters",
     EXPORT_STEP,
     prominence=Prominence.GENERAL,
@@ -133,13 +136,43 @@ def absent_kinds(created: CreatedPods) -> Iterator[Finding]:
         if kind.type not in affects_verdict:
             continue
         message = f"the cluster input has no {kind.kind}, so {kind.if_missing.replace('assuming', 'this assumes')}"
-        finding = KIND_ABSENT.finding(message, weight=unknown_if(affects_verdict[kind.type]))
-        if created.cluster.is_handwritten:
+        decides = affects_verdict[kind.type] and not _cannot_decide(kind.type, created)
+        can_change: ChangeableAnswer = "yes" if _only_restricts(kind.type, created) else "both"
+        finding = KIND_ABSENT.finding(message, weight=unknown_if(decides), can_change=can_change)
+        if _is_known_to_have_none(kind.type, created.cluster):
+            yield finding
+        elif created.cluster.is_handwritten:
             step = f"Add any {kind.kind} to the cluster input. If there is none, use --allow-caveat {KIND_ABSENT.id}"
             yield replace(finding, next_step=step)
         else:
             evidence = f"The real cluster may have {kind.kind} objects that were not exported."
             yield replace(finding, evidence=(evidence,), commands=(export_command(kind.plural),))
+
+
+def _cannot_decide(kind: type[TopLevel], created: CreatedPods) -> bool:
+    if kind is CsiNode:  # every real node has one
+        return stays_within_known_limits(created)
+    return _is_known_to_have_none(kind, created.cluster)
+
+
+def _is_known_to_have_none(kind: type[TopLevel], cluster: ClusterInput) -> bool:
+    """A handwritten cluster has the objects that its author wants, and a broad export has asked for them."""
+    if kind not in (PodDisruptionBudget, DaemonSet) or not (cluster.is_handwritten or is_broad_export(cluster)):
+        return False
+    return kind is not DaemonSet or not any(type(obj) is Pod and is_daemon_set_pod(obj) for obj in cluster.objects)
+
+
+def _only_restricts(kind: type[TopLevel], created: CreatedPods) -> bool:
+    """Return whether no object of a kind could turn a failure into a pass."""
+    if kind is CsiNode:
+        scheduler = created.cluster.scheduler
+        drivers = created.session.cluster.objects.all(CsiDriver).values()
+        requires_driver = scheduler.version.facts.every_csi_driver_must_be_present or any(
+            driver.spec.prevent_pod_scheduling_if_missing for driver in drivers
+        )
+        return not (requires_driver and scheduler.gates.enabled("VolumeLimitScaling"))
+    # PDBs also choose the victims of a preemption.
+    return kind is DaemonSet or (kind is PodDisruptionBudget and not created.effects.preempts)
 
 
 @runs_on(CreatedPods)

@@ -18,7 +18,8 @@ from tests.support.input_files import write_list
 
 SMALL = {"cpu": "1"}
 BIG = {"cpu": "4"}
-NODES = [node("a"), node("b")]
+NODES = [node(name, memory="8148236Ki") for name in "ab"]
+"""Only a kubelet reports memory in Ki, so these are no handwritten cluster."""
 HOSTS = "kubernetes.io/hostname"
 
 
@@ -178,10 +179,9 @@ class TestExplain:
         assert absent_kinds(explain_pod(cluster, made(candidate)).cluster) == {}
 
     def test_caveat_includes_kubectl_command_and_assumption(self, load):
-        exported = [node(name, memory="8148236Ki") for name in "ab"]
-        (caveat,) = explain_pod(load(*exported, *FULL), made(pod("p", priority=9, **SMALL))).cluster.caveats
+        (caveat,) = explain_pod(load(*NODES, *FULL), made(pod("p", priority=9, **SMALL))).cluster.caveats
         assert caveat.reason.endswith("assumes that no PDB protects any pod")
-        assert caveat.commands[0].startswith("kubectl get poddisruptionbudgets -A")
+        assert caveat.commands[0].startswith("kubectl get poddisruptionbudgets,")
 
     @pytest.mark.parametrize(
         ("constraints", "expected"),
