@@ -444,4 +444,4 @@ def test_untried_pod_does_not_make_a_young_symptom_a_failure():
     *rollout, last = rolling("engine", 3, hosts(1), hosts(3))
     throttled = pulling(last, "pull QPS exceeded", 0.3)
 
-    assert_answer(ask("simulate", [*rollout, throttled, untried()]), "engine-new-2")
+    assert_answer(ask("simulate", [*rollout, throttled, untried()]), "yes")

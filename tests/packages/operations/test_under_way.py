@@ -309,7 +309,7 @@ def test_drain_does_not_call_a_node_empty_if_its_pods_only_may_finish(node, is_c
 
 
 @pytest.mark.parametrize(
-    ("message", "age", "verdict"), [(THROTTLED, 0.3, "unknown"), (THROTTLED, 60, "no"), ("not found", 0.3, "no")]
+    ("message", "age", "verdict"), [(THROTTLED, 0.3, "yes"), (THROTTLED, 60, "no"), ("not found", 0.3, "no")]
 )
 def test_explain_gives_a_throttled_pull_two_minutes(message, age, verdict):
     assert ask("explain -A", with_second_pod(lambda pod: pulling(pod, message, age)))["verdict"] == verdict

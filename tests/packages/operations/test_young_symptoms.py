@@ -29,12 +29,21 @@ def codes_of(report, weight):
 
 @pytest.mark.parametrize("symptom", SYMPTOMS.values(), ids=SYMPTOMS)
 @pytest.mark.parametrize("command", PRESENT_QUESTIONS)
-def test_symptom_is_a_note_for_two_minutes(command, symptom):
-    young = ask(command, cluster_with(symptom(SECOND, 1.5)))
-
-    assert young["verdict"] == "yes"
-    assert codes_of(young, "note") & {"workload-waiting", "assumed-finished"}
+def test_symptom_passes_for_two_minutes(command, symptom):
+    assert ask(command, cluster_with(symptom(SECOND, 1.5)))["verdict"] == "yes"
     assert ask(command, cluster_with(symptom(SECOND, 2.5)))["verdict"] != "yes"
+
+
+@pytest.mark.parametrize(
+    ("command", "code"),
+    [("explain -A", "workload-waiting"), ("simulate", "assumed-finished"), ("check", "assumed-finished")],
+)
+def test_passing_symptom_is_a_note(command, code):
+    assert code in codes_of(ask(command, cluster_with(SYMPTOMS["throttled"](SECOND, 0.5))), "note")
+
+
+def test_drain_doubts_whether_a_throttled_image_can_be_pulled():
+    assert ask("drain a1", cluster_with(SYMPTOMS["throttled"](SECOND, 0.5)))["verdict"] == "unknown"
 
 
 @pytest.mark.parametrize(("minutes", "verdict"), [(1.5, "yes"), (2.5, "no")])

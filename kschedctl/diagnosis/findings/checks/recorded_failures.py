@@ -35,7 +35,7 @@ from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.products.start_failures import named_volume_users, start_failure_of
-from kschedctl.simulation.recorded.records import Records, is_supplied
+from kschedctl.simulation.recorded.records import Record, Records, is_supplied
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.recorded.evidence import bounded
 
@@ -174,6 +174,7 @@ def _simulation_findings(
 ) -> Iterator[Finding]:
     if not _may_have_failures(cluster.session):
         return
+    from kschedctl.whatif.disruption.drain import DrainSimulation
     from kschedctl.whatif.unstarted_pods import unstarted_in_question
 
     known_to_fail = {shortfall.workload for shortfall in unstarted_in_question(result)}
@@ -190,6 +191,7 @@ def _simulation_findings(
         result.spec.manifests,
         store_after=result.api_state,
         skipped_objects=skipped_objects,
+        evicts=result.api_state.has_requested_evictions or isinstance(result, DrainSimulation),
     )
     yield from _pool_findings(
         cluster.session, result.api_state.scale_up.nodes, result.session, store_after=result.api_state
@@ -207,7 +209,7 @@ def failures_of_copies(created: CreatedPods) -> Iterator[Finding]:
     rows = [state.nodes.row_of[name] for name in contradictions.node_names if name in state.nodes.row_of]
     nodes = [node for row in rows if not (node := state.nodes.objects[row]).spec.unschedulable]
     placed_pods = [(pod, [node.name for node in nodes if should_run_on(pod.pod.spec, node)]) for pod in pods.values()]
-    yield from _pod_findings(created.cluster, created.session, placed_pods, created.manifests)
+    yield from _pod_findings(created.cluster, created.session, placed_pods, created.manifests, evicts=created.is_trial)
 
 
 @runs_on(NodeAutoscaling)
@@ -269,6 +271,7 @@ def _pod_findings(
     is_update: bool = False,
     store_after: Store | None = None,
     skipped_objects: Sequence[SkippedObject] = (),
+    evicts: bool = False,
 ) -> Iterator[Finding]:
     from kschedctl.simulation.pods.pod_start import are_volume_users_gone
     from kschedctl.whatif.contradictions import binding_webhook
@@ -284,6 +287,8 @@ def _pod_findings(
         is_updated = is_update or workload in updated_workloads
         for contradiction in _contradictions_about(pod, workload, nodes, contradictions, session):
             record = contradiction.record
+            if not evicts and _is_passing(record, contradictions.records):
+                continue
             if is_updated and contradiction.scope == workload and _is_about_old_template(contradiction, cluster):
                 continue
             if is_supplied(record, skipped_objects) or are_volume_users_gone(record, session):
@@ -302,6 +307,15 @@ def _pod_findings(
                 yield _ended_by_defaults(contradiction, pod, session) or finding
     for webhook_name, failures in failures_by_webhook.items():
         yield from _binding_findings(webhook_name, failures, cluster.session, session, manifests)
+
+
+def _is_passing(record: Record, records: Records) -> bool:
+    """Return whether a record is only the young symptom of a pod, such as a throttled pull."""
+    from kschedctl.simulation.recorded.young_symptoms import are_recovering
+
+    kind, namespace, name = record.subject
+    pod = records.store.pod((namespace, name)) if kind == "Pod" else None
+    return pod is not None and are_recovering(records, [pod])
 
 
 def _updated_workloads(manifests: Sequence[TopLevel], store: Store) -> set[WorkloadKey]:
