@@ -299,10 +299,10 @@ OLD_SLICE = "apiVersion: resource.k8s.io/v1alpha3\nkind: ResourceSlice\nmetadata
 
 
 def test_unsupported_version_falls_back_to_nearest_with_caveat(run):
-    arguments = explain_args("explain-somewhere", "--kubernetes-version", "1.31")
+    arguments = explain_args("explain-somewhere", "--kubernetes-version", "1.30")
     result = run(*arguments)
     assert result.code == 2
-    assert "Kubernetes 1.31 is not supported This result is for 1.34" in " ".join(result.out.split())
+    assert "Kubernetes 1.30 is not supported This result is for 1.34" in " ".join(result.out.split())
 
 
 def test_uncalled_extender_makes_the_answer_uncertain(run, tmp_path):

@@ -8,7 +8,7 @@ from tests.support.builders import node, pod
 from tests.support.own_formats import VERSION, caveats, scenario
 
 HEALTHY = [node("n1"), pod("dns", "n1")]
-OLD = {"apiVersion": API_VERSION, "kind": KIND, "kubernetesVersion": "v1.31.5-eks-113cf36", "items": HEALTHY}
+OLD = {"apiVersion": API_VERSION, "kind": KIND, "kubernetesVersion": "v1.30.5-eks-113cf36", "items": HEALTHY}
 ALL = {"schedulable": "all"}
 ENFORCED = "node(s) didn't match scheduler-enforced node affinity"
 
