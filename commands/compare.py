@@ -16,7 +16,6 @@ from kschedctl.writers.report_kinds import REPORT_KINDS
 
 from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions
-from .errors import ExitCode
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import AllowPreemption, ClusterOptions, ManifestOptions, ReportOptions, SchedulerOptions, output_formats
@@ -133,11 +132,10 @@ def compare(
             **changes.simulation(change_args, manifest_paths, candidates.namespace),
             labels=run_labels,
             anew=reschedules_running,
+            fail_on_change=fail_on_change,
             preemption=preemption,
         )
         stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
         comparison_report = run_request(first_cluster, second_cluster, request, stdin=stdin_bytes, observer=observer)
     print_report(WRITERS, comparison_report, report)
-    verdict_exit_code = exit_code(comparison_report, report)
-    is_failing_change = fail_on_change and not comparison_report.same
-    return ExitCode.NO if is_failing_change and verdict_exit_code is ExitCode.YES else verdict_exit_code
+    return exit_code(comparison_report, report)

@@ -51,10 +51,12 @@ class ComparisonQuestion(SimulationOptions, frozen=True, kw_only=True):
     Attributes:
         labels: The names of the two sides in the report.
         anew: Also reschedule running pods, oldest first. DaemonSet pods and static pods stay.
+        fail_on_change: Make the verdict no if any pod's result differs.
     """
 
     labels: tuple[str, str] = ("before", "after")
     anew: bool = False
+    fail_on_change: bool = False
 
 
 _DEFAULT_QUESTION: Final = ComparisonQuestion()
@@ -78,7 +80,8 @@ def compare(
         InputError: The manifests or cluster objects are invalid.
     """
     before = _prepare(first, replace(question, changes=()), stdin, observer)
-    return _compare(before, _prepare(second, question, stdin, observer), question, observer)
+    report = _compare(before, _prepare(second, question, stdin, observer), question, observer)
+    return replace(report, fail_on_change=question.fail_on_change)
 
 
 def _prepare(cluster: Cluster, question: ComparisonQuestion, stdin: bytes, observer: Observer) -> PreparedSimulation:

@@ -93,13 +93,16 @@ class SideBySide(DiagnosedReport, frozen=True, kw_only=True):
     regressions: Annotated[
         list[Blocked], doc("The workloads with pods that only the first side schedules, each with its cause.")
     ] = []
+    fail_on_change: Annotated[bool, doc("Whether a difference makes the verdict no.")] = False
 
     def simulated_answer(self) -> SimulatedAnswer:
-        """Return yes unless a pod is invalid: differences are not failures. See `same`."""
+        """See `Report.simulated_answer`. A difference is a failure only with `fail_on_change`."""
         if not self.invalid:
-            return "yes"
+            return "no" if self.fail_on_change and not self.same else "yes"
         return "no" if self.cluster.rejects_manifests else "error"
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
+        if not self.invalid:
+            return [failure("differs", "some pods have another result on the second side")]
         return (failure("invalid", entry.message, "create", workloads=[entry.workload]) for entry in self.invalid)

@@ -96,3 +96,10 @@ def test_helpers_accept_an_uncertain_pass_but_no_error(request):
     request.getfixturevalue("certain_answers")
     with pytest.raises(cli.NoAnswerError):
         cli.ask("simulate", WITHOUT_PODS, [web()])
+
+
+@pytest.mark.parametrize(("change", "verdict", "exit_code"), [("--cordon n1", "no", 1), ("", "unknown", 2)])
+def test_difference_that_fails_a_comparison_is_its_verdict(change, verdict, exit_code):
+    command = f"compare --no-fixes --fail-on-change --to-version 1.36 {change}"
+
+    assert cli.ask_json(command, WITHOUT_PODS, [web()], exit_codes=[exit_code]).report["verdict"] == verdict
