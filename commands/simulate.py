@@ -128,8 +128,7 @@ def simulate(
     Manifests are applied first, then the changes in command-line order. A manifest updates an existing
     workload of the same name. The real cluster is never modified.
 
-    Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 error. With --strict-caveats, an uncertain result
-    also gives 2.
+    Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 uncertain or error.
     """
     from kschedctl.operations.compare.versions import simulate_in_versions
     from kschedctl.operations.scheduler import parse_version_pair

@@ -43,7 +43,6 @@ class DisplayOptions(Struct, frozen=True):
         quiet: Whether to print only the verdict.
         now: The current time, used to print ages. None prints timestamps.
         registry: Supplies plugin titles. None means the built-in plugins.
-        allowed_caveats: In strict mode, the ids of the accepted caveats. None turns strict mode off.
         wide_command: The user's command with `-o wide`, for a step that is too long for the screen.
     """
 
@@ -53,5 +52,4 @@ class DisplayOptions(Struct, frozen=True):
     quiet: bool = False
     now: datetime | None = None
     registry: Registry | None = None
-    allowed_caveats: tuple[str, ...] | None = None
     wide_command: str = ""

@@ -14,7 +14,7 @@ from kschedctl.whatif.risks.effects import RiskEffect
 from tests.laws.questions import MCP_TOOLS
 from tests.support import cli
 
-CHANGE_FLAGS = ("scale", "drain", "delete", "cordon", "remove-node", "fail-domain", "replace-pool", "right-size")
+CHANGE_FLAGS = ("scale", "drain", "delete", "cordon", "remove-node", "fail-domain", "replace-pool")
 
 
 class _Parser(argparse.ArgumentParser):

@@ -196,7 +196,7 @@ def check_caveat_id(caveat_id: str, place: Place | None = None) -> None:
     if caveat_id in all_checks():
         return
     close_matches = get_close_matches(caveat_id, all_checks(), 1)
-    hint = f"Did you mean {close_matches[0]}?" if close_matches else "--strict-caveats prints the id of each caveat."
+    hint = f"Did you mean {close_matches[0]}?" if close_matches else "An uncertain report prints its caveat ids."
     if caveat_id in list(BlockCode):
         hint = "This is a result of the simulation, not a caveat, so it cannot be accepted."
     raise UsageError(f"unknown caveat id {caveat_id!r}", place=place, hint=hint)

@@ -88,8 +88,8 @@ def test_row_applies_to_its_example_but_not_to_the_twin(row, example):
 
 
 def outcome(command, version, cluster, release=(), **files):
-    """Return the strict exit code, and how many doubts are about the version."""
-    flags = ["--strict-caveats", "--no-fixes", *(["--kubernetes-version", version] if version else [])]
+    """Return the exit code, and how many doubts are about the version."""
+    flags = ["--no-fixes", *(["--kubernetes-version", version] if version else [])]
     result = cli.ask_json(command, cluster, release, *flags, exit_codes=cli.ANY_VERDICT, **files)
     report = result.report["scenarios"][0]["simulation"] if command.startswith("gate") else result.report
     doubts = [caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["weight"] != "note"]
