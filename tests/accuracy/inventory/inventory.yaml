@@ -9,47 +9,47 @@
 admission plugins:
 - entries: NamespaceLifecycle NamespaceExists
   class: simulated
-  by: [apiserver.plugins.namespace_lifecycle:NamespaceLifecycle]
+  by: [control_plane.apiserver.plugins.namespace_lifecycle:NamespaceLifecycle]
   reason: They refuse objects in a namespace that does not exist or is being deleted.
 - entries: LimitRanger
   class: simulated
-  by: [admission.limit_range:apply_limit_ranges, admission.limit_range:limit_range_problems]
+  by: [control_plane.admission.limit_range:apply_limit_ranges, control_plane.admission.limit_range:limit_range_problems]
   reason: It sets default requests and enforces bounds.
 - entries: ServiceAccount
   class: simulated
-  by: [apiserver.plugins.service_account:ServiceAccountAdmission]
+  by: [control_plane.apiserver.plugins.service_account:ServiceAccountAdmission]
   reason: It refuses a pod whose ServiceAccount does not exist. The token volume that it adds needs no resources.
 - entries: PodSecurity
   class: simulated
-  by: [apiserver.plugins.pod_security:PodSecurity]
+  by: [control_plane.apiserver.plugins.pod_security:PodSecurity]
   reason: It enforces the level in the namespace's labels.
 - entries: Priority
   class: simulated
-  by: [admission.priority:resolve_priority, admission.priority:priority_problems]
+  by: [control_plane.admission.priority:resolve_priority, control_plane.admission.priority:priority_problems]
   reason: It sets the priority and the preemption policy.
 - entries: DefaultTolerationSeconds
   class: simulated
-  by: [admission.tolerations:with_default_tolerations]
+  by: [control_plane.admission.tolerations:with_default_tolerations]
   reason: It adds the tolerations for nodes that are not ready or unreachable.
 - entries: DefaultStorageClass
   class: simulated
-  by: [simulation.pvc_binding:resolve_storage_class]
+  by: [simulation.volumes.pvc_binding:resolve_storage_class]
   reason: It gives the default class to a PVC that names none.
 - entries: PersistentVolumeClaimResize
   class: simulated
-  by: [admission.update_validation:expansion_problem]
+  by: [control_plane.admission.update_validation:expansion_problem]
   reason: It refuses to grow a PVC whose class forbids that.
 - entries: RuntimeClass
   class: simulated
-  by: [admission.runtime_class:apply_runtime_class]
+  by: [control_plane.admission.runtime_class:apply_runtime_class]
   reason: It adds the class's overhead, node selector and tolerations.
 - entries: PodTopologyLabels
   class: simulated
-  by: [scheduler.cache.state:ClusterState.bound_metadata]
+  by: [control_plane.scheduler.cache.state:ClusterState.bound_metadata]
   reason: It copies the node's zone and region to a pod when that is bound.
 - entries: ResourceQuota
   class: simulated
-  by: [admission.quota:first_exceeded_entry]
+  by: [control_plane.admission.quota:first_exceeded_entry]
   reason: It refuses objects beyond a quota.
 - entries: ValidatingAdmissionPolicy
   class: checked
@@ -86,7 +86,7 @@ admission plugins:
   reason: It is off by default, but the namespace's annotation shows that someone expects it.
 - entries: ExtendedResourceToleration
   class: simulated
-  by: [admission.tolerations:extended_resource_tolerations]
+  by: [control_plane.admission.tolerations:extended_resource_tolerations]
   reason: It is off by default, and is applied if the platform or existing pods show it.
 - entries: NodeRestriction
   class: checked
@@ -196,7 +196,7 @@ drain flags:
   reason: They decide which pods are evicted, and how.
 - entries: --selector
   class: simulated
-  by: [objects.node_selection:select_nodes]
+  by: [objects.nodes.node_selection:select_nodes]
   reason: It selects the nodes.
 - entries: --ignore-daemonsets --delete-emptydir-data
   class: checked
@@ -248,25 +248,25 @@ pod fields:
   reason: A controller must remove the gate.
 - entries: PodSchedulingGroup.podGroupName
   class: simulated
-  by: [scheduler.plugins.gang_scheduling:GangScheduling]
+  by: [control_plane.scheduler.plugins.gang_scheduling:GangScheduling]
   reason: The pod waits for its group.
 - entries: PodResourceClaim.{resourceClaimName,resourceClaimTemplateName}
   class: simulated
-  by: [scheduler.plugins.dynamic_resources:DynamicResources, workloads.generated_claims:with_generated_claims]
+  by: [control_plane.scheduler.plugins.dynamic_resources:DynamicResources, control_plane.workloads.generated_claims:with_generated_claims]
   reason: The scheduler waits for the ResourceClaim, and allocates its devices.
 - entries: >-
     PersistentVolumeClaimVolumeSource.claimName PersistentVolumeClaimSpec.{storageClassName,volumeName,selector}
   class: simulated
-  by: [scheduler.volumes.binding:VolumeBinder.find_pod_volumes, simulation.pvc_binding:sync_unbound_claim]
+  by: [control_plane.scheduler.volumes.binding:VolumeBinder.find_pod_volumes, simulation.volumes.pvc_binding:sync_unbound_claim]
   reason: The scheduler waits for the PVC, and for a volume to bind or provision.
 - entries: >-
     PodAffinityTerm.{labelSelector,namespaces,namespaceSelector} TopologySpreadConstraint.labelSelector
   class: simulated
-  by: [scheduler.plugins.inter_pod_affinity:InterPodAffinity, scheduler.plugins.pod_topology_spread:PodTopologySpread]
+  by: [control_plane.scheduler.plugins.inter_pod_affinity:InterPodAffinity, control_plane.scheduler.plugins.pod_topology_spread:PodTopologySpread]
   reason: They select other pods.
 - entries: PodSpec.nodeSelector NodeSelector.nodeSelectorTerms PreferredSchedulingTerm.preference
   class: simulated
-  by: [scheduler.plugins.node_affinity:NodeAffinity]
+  by: [control_plane.scheduler.plugins.node_affinity:NodeAffinity]
   reason: They select nodes.
 - entries: PersistentVolumeClaimSpec.{dataSource,dataSourceRef,volumeAttributesClassName}
   class: assumed

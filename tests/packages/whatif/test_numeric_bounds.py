@@ -13,8 +13,8 @@ from kschedctl.whatif.node_planning.node_type_catalog import load_catalog
 
 SCHEMAS = sorted(
     path
-    for package in ("scenarios", "fleet", "sweeps")
-    for path in Path(str(files(f"kschedctl.whatif.{package}"))).glob("*.schema.json")
+    for package in ("whatif.scenarios", "whatif.sweeps", "control_plane.autoscaling.instance_types")
+    for path in Path(str(files(f"kschedctl.{package}"))).glob("*.schema.json")
 )
 HUGE = "1" + "0" * 400
 HEAD = '"apiVersion": "kschedctl.dev/v1alpha1"'

@@ -38,13 +38,13 @@ GANG = patched(web(schedulerName="volcano"), spec={"template": {"metadata": {"la
 BEYOND_POOL = Case("simulate --autoscale", k.cluster(k.pool(limits={"cpu": 16})), [k.web(20)])
 BEYOND_QUOTA = Case("simulate", [m.quota({"pods": "2"})], [m.stateful_set("db", 3, SPEC)])
 
-TRIAL_PODS = {"findings.checks.dormant_workloads._FIRST_TRIAL_PODS": 1}
+TRIAL_PODS = {"diagnosis.findings.checks.dormant_workloads._FIRST_TRIAL_PODS": 1}
 SUPPLIED_PODS = {"simulation.handwritten.MAX_SUPPLIED_PODS": 0}
 SCALE_DOWN = {f"whatif.disruption.scale_down.check_nodes.{name}": 0 for name in ("_MAX_NODES", "_MAX_NODE_PAIRS")}
 UNAFFECTED = {
     "later pods": (TRIAL_PODS, scheduled_scale(16), "unknown"),
     "later pods fit": (TRIAL_PODS, scheduled_scale(15), "yes"),
-    "pod groups": ({"findings.checks.foreign_control._MAX_TRIED_GROUPS": 0}, simulate([GANG]), "no"),
+    "pod groups": ({"diagnosis.findings.checks.foreign_control._MAX_TRIED_GROUPS": 0}, simulate([GANG]), "no"),
     "pod slots": (SUPPLIED_PODS, beside_handwritten(IDLE_AGENT, 1), "no"),
     "pod slots suffice": (SUPPLIED_PODS, beside_handwritten(IDLE_AGENT, 2), "yes"),
     "consolidation": (SCALE_DOWN, raised_limit(100), "unknown"),
@@ -53,10 +53,16 @@ UNAFFECTED = {
 FAILURES = {
     "supplied pods": (SUPPLIED_PODS, beside_handwritten(m.deployment("api", 1, SPEC), 1)),
     "new nodes": ({"simulation.controllers.node_autoscalers.MAX_NEW_NODES": 1}, BEYOND_POOL),
-    "ties": ({"autoscaling.karpenter.pod_attempt._MAX_TIE_COMBINATIONS": 1}, BEYOND_POOL),
-    "counted replicas": ({"workloads.limits.MIN_GENERATED_PODS": 1}, Case("simulate", NODES, [web(300)])),
+    "ties": ({"control_plane.autoscaling.karpenter.pod_attempt._MAX_TIE_COMBINATIONS": 1}, BEYOND_POOL),
+    "counted replicas": (
+        {"control_plane.workloads.limits.MIN_GENERATED_PODS": 1},
+        Case("simulate", NODES, [web(300)]),
+    ),
     "quota": (
-        {"findings.checks.quota_without_nodes._MAX_REPLICAS": 1, "workloads.limits.MIN_GENERATED_PODS": 1},
+        {
+            "diagnosis.findings.checks.quota_without_nodes._MAX_REPLICAS": 1,
+            "control_plane.workloads.limits.MIN_GENERATED_PODS": 1,
+        },
         BEYOND_QUOTA,
     ),
 }
