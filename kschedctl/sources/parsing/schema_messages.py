@@ -90,6 +90,8 @@ class SchemaMessages:
         if "anyOf" in schema:
             for alternative_schema in schema["anyOf"]:
                 yield from self._alternatives(alternative_schema)
+        elif schema.get("const") is False:
+            yield "false"
         elif "const" in schema:
             yield "true (or leave it out)" if schema["const"] is True else schema["const"]
         elif "enum" in schema:

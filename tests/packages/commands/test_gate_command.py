@@ -81,7 +81,7 @@ def test_junit_output_has_one_test_case_per_expectation(render):
     passing, failing = junitparser.JUnitXml.fromstring(text.encode())
     assert [passing.name, failing.name] == ["release with six nodes more", "release as it is"]
     assert (passing.tests, passing.failures, passing.errors) == (7, 0, 0)
-    assert (failing.tests, failing.failures, failing.errors) == (6, 5, 0)
+    assert (failing.tests, failing.failures, failing.errors) == (7, 5, 0)
     outcomes = {case.name: case.is_passed for case in failing}
     assert outcomes["all pods from the manifests are scheduled"]
     assert not outcomes["no pod is preempted"]
@@ -225,7 +225,7 @@ def test_github_annotations_escape_special_characters(run, tmp_path):
     ],
 )
 def test_exit_code_reflects_each_kind_of_expectation(run, tmp_path, expectations, code):
-    path = scenario(tmp_path, changes=[{"drain": "w1"}], expectations=expectations)
+    path = scenario(tmp_path, changes=[{"drain": "w1"}], expectations={"noPreemption": False} | expectations)
 
     assert run("gate", path, *CLUSTER, "--orders", "1").code == code
 

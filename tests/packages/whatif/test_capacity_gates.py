@@ -77,10 +77,8 @@ def test_growth_states_its_share_of_the_selected_requests(growth, share):
 
 
 @pytest.mark.parametrize("autoscaler", AUTOSCALERS)
-@pytest.mark.parametrize(
-    ("spare", "option", "fits"), [(1, "--autoscale", True), (0, "--autoscale", False), (1, "", False)]
-)
-def test_other_requests_grow_up_to_the_limit_only_with_autoscale(autoscaler, spare, option, fits):
+@pytest.mark.parametrize(("spare", "option", "fits"), [(1, "", True), (0, "", False), (1, "--no-autoscale", False)])
+def test_other_requests_grow_up_to_the_limit_of_an_autoscaler(autoscaler, spare, option, fits):
     nodes = pool("ab")
     cluster = [*AUTOSCALERS[autoscaler](nodes, spare), *nodes, *TINY, *singles(3800)]
 

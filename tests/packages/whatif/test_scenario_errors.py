@@ -107,8 +107,8 @@ def test_invalid_change_error_shows_expected_and_actual(tmp_path, change, told):
             ],
         ),
         (
-            {"noPreemption": False},
-            ["expectations.noPreemption: expected true (or leave it out), got the boolean false"],
+            {"noPreemption": 0},
+            ["expectations.noPreemption: expected true or false, got the number 0"],
         ),
         (
             {"headroom": {"cpu": 25}},

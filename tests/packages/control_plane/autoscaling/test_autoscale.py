@@ -63,8 +63,8 @@ def counting_caveats(report):
     ("command", "nodes"),
     [(SIMULATE, 2), ("explain web.json -c cluster.json", 1), ("drain na -c cluster.json", 1)],
 )
-def test_new_nodes_are_previewed_but_count_only_with_autoscale(ask, cluster, command, nodes):
-    code, preview = ask(command, cluster=cluster(), web=web(8))
+def test_new_nodes_are_previewed_if_they_do_not_count(ask, cluster, command, nodes):
+    code, preview = ask(f"{command} --no-autoscale", cluster=cluster(), web=web(8))
     assert (code, summary(preview)) == (1, ("fits-with-new-nodes", nodes))
     fixes = kinds(workload_fixes(preview.get("pending", [preview])[0]))
     assert fixes[0] == "autoscale"
@@ -77,12 +77,12 @@ def test_new_nodes_are_previewed_but_count_only_with_autoscale(ask, cluster, com
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
 def test_every_output_format_shows_the_scale_up_verdict(ask, cluster, output):
     ask(SIMULATE, cluster=cluster(), web=web(8))
-    text = " ".join(cli.run(*SIMULATE.split(), "-o", output).stdout.split())
+    text = " ".join(cli.run(*SIMULATE.split(), "--no-autoscale", "-o", output).stdout.split())
     assert "adds 2 nodes, shop/web would have 8 pods pending" in text
 
 
 def test_pod_that_fits_triggers_no_scale_up(ask, cluster):
-    assert ask(SIMULATE, cluster=cluster(), web=web(1, 0))[1]["cluster"]["scaleUp"] is None
+    assert ask(f"{SIMULATE} --no-autoscale", cluster=cluster(), web=web(1, 0))[1]["cluster"]["scaleUp"] is None
     assert summary(ask(f"{SIMULATE} --autoscale")[1]) == ("fits-now", 0)
 
 
@@ -105,7 +105,7 @@ def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     assert ask(f"{SIMULATE} --autoscale", cluster=[node, pool])[0] == 0
 
 
-@pytest.mark.parametrize(("option", "is_named"), [("", True), ("--autoscale", False)])
+@pytest.mark.parametrize(("option", "is_named"), [("--no-autoscale", True), ("", False)])
 def test_fix_names_the_option_that_the_question_lacks(ask, cluster, option, is_named):
     _, report = ask(f"{SIMULATE} {option}", cluster=cluster(spare=0), web=web(3))
     fixes = [msgspec.convert(fix, FixReport) for fix in question_fixes(report) if "pool-limit" in fix["kinds"]]
@@ -312,7 +312,7 @@ def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, clu
 @pytest.mark.parametrize(("spare", "state"), [(3, "have to wait"), (0, "get stuck")])
 def test_rollout_is_stuck_only_if_new_nodes_do_not_help(ask, cluster, spare, state):
     ask(SIMULATE, cluster=[*cluster(spare), *running(["na"])], web=deployment(1, cpu="2"))
-    text = cli.run(*SIMULATE.split()).text
+    text = cli.run(*SIMULATE.split(), "--no-autoscale").text
     assert f"rollout of default/web would {state}: " in text
     assert text.startswith("✗ Until ") is bool(spare)
     assert ("stuck" in text) is (state == "get stuck")

@@ -141,7 +141,8 @@ def test_possible_overshoot_of_the_node_pool_node_limit_is_a_caveat(ask, limit, 
 
 def test_waiting_for_a_node_with_startup_taints_is_not_rated_safe(ask):
     doubtful = pool(template={"startupTaints": [{"key": "example.com/init", "effect": "NoSchedule"}]})
-    reports = [ask("simulate -c c.json -f r.json", c=cluster(p), r=[web()])[1] for p in (pool(), doubtful)]
+    command = "simulate -c c.json -f r.json --no-autoscale"
+    reports = [ask(command, c=cluster(p), r=[web()])[1] for p in (pool(), doubtful)]
     assert [workload_fixes(report["pending"][0])[0]["risk"] for report in reports] == ["safe", "trade-off"]
 
 
@@ -247,7 +248,7 @@ def test_version_comparison_shows_new_nodes(in_tmp_path, verb, flag):
     command = f"{verb} r.json -c c.json --kubernetes-version 1.35,1.36 {flag}"
     write_files(c=cluster(pool()), r=[web()])
     text = " ".join(cli.run(*command.split(), "-o", "wide").stdout.split())
-    assert f"{'after' if flag else 'Until'} Karpenter adds 1 node" in text
+    assert f"{'Until' if (verb, flag) == ('explain', '') else 'after'} Karpenter adds 1 node" in text
     assert "m5.xlarge node in NodePool general" in text
 
 

@@ -90,7 +90,7 @@ LIMITS = {
         "nodeSelecter",
     ),
     "no-unread version": (lambda version: with_ingress(version, noUnread=True), "v1", "v1beta1"),
-    "served version": (lambda version: with_ingress(version, schedulable="all"), "v1", "v1beta1"),
+    "served version": (lambda version: with_ingress(version, noUnread=False), "v1", "v1beta1"),
 }
 
 
