@@ -84,7 +84,7 @@ def test_invalid_change_error_shows_expected_and_actual(tmp_path, change, told):
         (
             {"schedulable": "some"},
             [
-                "expectations.schedulable: expected all, manifests or a list such as [deployment/web], "
+                "expectations.schedulable: expected all, manifests, a list such as [deployment/web] or false, "
                 'got the string "some"'
             ],
         ),
