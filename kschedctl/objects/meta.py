@@ -69,11 +69,11 @@ class VariableSource(KubeObject, frozen=True):
     unapplied: bool = False
 
 
-class FieldOwnership(KubeObject, frozen=True):
-    """Our summary of `managedFields` and of the last-applied configuration.
+class ToolFields(KubeObject, frozen=True):
+    """Our summary of `managedFields` and of the last-applied configuration, as one deploy tool meets them.
 
     Attributes:
-        manager: The field manager of the object's deploy tool.
+        manager: The field manager of that tool.
         server_side: Whether that tool last used a server-side apply.
         others: For each manager that the tool can conflict with, the digests of its fields and of their values.
         variables: The sources that a write can clash with, by the digest of their container and name.
@@ -87,6 +87,20 @@ class FieldOwnership(KubeObject, frozen=True):
     variables: dict[str, VariableSource] = {}
     unapplied: tuple[str, ...] | None = None
     foreign: dict[str, tuple[str, ...]] | None = None
+
+
+class FieldOwnership(ToolFields, frozen=True):
+    """The summary for the deploy tool that wrote an object last.
+
+    Attributes:
+        earlier_tools: The summaries for the other deploy tools that still own a field, the latest first.
+    """
+
+    earlier_tools: tuple[ToolFields, ...] = ()
+
+    def for_tool(self, manager: str) -> ToolFields:
+        """Return the summary for a tool. One that has never written the object meets what the last one has left."""
+        return next((fields for fields in self.earlier_tools if fields.manager == manager), self)
 
 
 class ObjectMeta(KubeObject, frozen=True):

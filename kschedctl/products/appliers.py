@@ -46,6 +46,9 @@ class Applier(ProductFact, frozen=True, kw_only=True):
         is_server_side: How it applies if nothing else shows that. None if both kinds of apply are common.
         force_flag: The flag without which it does not overwrite another manager's fields. Empty if it always does.
         adopted_managers: How the names of the managers start whose fields its server-side apply takes over.
+        no_adoption_mark: The label or annotation, and its value in lower case, with which it takes over none.
+        replaces: Whether it always overwrites the live object.
+        reconciles: Whether it is a controller, which applies an object again for as long as it tracks it.
         reads_last_applied: Whether its client-side apply takes the previous manifest from kubectl's annotation.
         stores_manifest: Whether it takes that from a Helm release instead, and patches a custom resource two-way.
         drops_unknown_fields: Whether it removes the unknown fields of built-in kinds before it applies them.
@@ -63,6 +66,9 @@ class Applier(ProductFact, frozen=True, kw_only=True):
     is_server_side: bool | None = None
     force_flag: str = ""
     adopted_managers: tuple[str, ...] = ()
+    no_adoption_mark: tuple[str, str] | None = None
+    replaces: bool = False
+    reconciles: bool = False
     reads_last_applied: bool = False
     stores_manifest: bool = False
     drops_unknown_fields: bool = False
@@ -100,12 +106,23 @@ KUBECTL: Final = Applier(
     reads_last_applied=True,
     validates_fields=True,
 )
+KUBECTL_REPLACE: Final = Applier(
+    name="kubectl replace",
+    source="kubernetes/kubectl: pkg/cmd/replace/replace.go",
+    manager="kubectl-replace",
+    is_server_side=False,
+    replaces=True,
+    validates_fields=True,
+)
+KUBECTL_COMMANDS: Final = (KUBECTL, KUBECTL_REPLACE)
+"""People run them on the objects of every tool. They leave no mark on an object, and prune nothing."""
 APPLIERS: Final = (
     Applier(
         name="Flux",
         source=_HELM_CONTROLLER,
         manager="helm-controller",
         markers=("helm.toolkit.fluxcd.io/name",),
+        reconciles=True,
         stores_manifest=True,
         refuses_repeated_keys=True,
         setting=ApplySetting(
@@ -125,6 +142,8 @@ APPLIERS: Final = (
         markers=("kustomize.toolkit.fluxcd.io/name",),
         is_server_side=True,
         adopted_managers=("kubectl", "before-first-apply"),
+        no_adoption_mark=("kustomize.toolkit.fluxcd.io/ssa", "merge"),
+        reconciles=True,
         drops_unknown_fields=True,
         refuses_repeated_keys=True,
         recreation_annotation="kustomize.toolkit.fluxcd.io/force: enabled",
@@ -135,6 +154,7 @@ APPLIERS: Final = (
         manager="argocd-controller",
         markers=("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"),
         adopted_managers=("kubectl-client-side-apply",),
+        reconciles=True,
         reads_last_applied=True,
         setting=ApplySetting(
             source=_ARGO_CD,
@@ -148,11 +168,16 @@ APPLIERS: Final = (
         ),
     ),
     HELM_CLI,
-    KUBECTL,
+    *KUBECTL_COMMANDS,
 )
-"""By precedence: a controller takes over from Helm, and people use kubectl on the objects of every tool."""
+"""By precedence, if no time shows the latest: a controller takes over from Helm, and both from kubectl."""
 PRUNING_MARKS: Final = (
     PruningMark(
         source="kubernetes/kubectl v0.34.3: pkg/cmd/apply/applyset.go", label="applyset.kubernetes.io/part-of"
     ),
 )
+
+
+def applier_of(manager: str) -> Applier | None:
+    """Return the tool with a name in `managedFields`, if it is known."""
+    return next((applier for applier in APPLIERS if applier.manager == manager), None)

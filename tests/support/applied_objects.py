@@ -5,7 +5,7 @@ import json
 
 from kschedctl.objects.patches.strategic_merge import strategic_merge
 from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
-from tests.support.cases import annotated, labeled
+from tests.support.cases import annotated, labeled, patched
 
 HELM_RELEASE = {"meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "shop"}
 FLUX_LABELS = {"kustomize.toolkit.fluxcd.io/name": "apps"}
@@ -13,6 +13,7 @@ ARGO_TRACKING = {"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:shop/we
 _MANAGERS = {
     "apply": ("kubectl-client-side-apply", "Update"),
     "create": ("kubectl-create", "Update"),
+    "replace": ("kubectl-replace", "Update"),
     "server-side": ("kubectl", "Apply"),
     "helm3": ("helm", "Update"),
     "helm4": ("helm", "Apply"),
@@ -33,6 +34,18 @@ def deployed(manifest, tool):
     entry = {"manager": manager, "operation": operation, "fieldsV1": _fields_of(manifest)}
     live["metadata"]["managedFields"] = [entry]
     return live
+
+
+def redeployed(live, manifest, tool):
+    """Return a live object after another tool has later written a manifest that only adds fields."""
+    written = deployed(manifest, tool)
+    [entry] = written["metadata"].pop("managedFields")
+    entries = copy.deepcopy(live["metadata"]["managedFields"])
+    if entry["operation"] == "Update":  # it owns only what it changes
+        for earlier in entries:
+            entry["fieldsV1"] = _added(entry["fieldsV1"], earlier["fieldsV1"])
+    entries.append(entry | {"time": f"2026-01-0{len(entries)}T00:00:00Z"})
+    return patched(strategic_merge(copy.deepcopy(live), written), metadata={"managedFields": entries})
 
 
 def marked(manifest, tool):
@@ -77,6 +90,11 @@ def _fields_of(value, name=""):
 def _without_name(container):
     """Only who adds a container owns its name. A patch without an image edits one that exists."""
     return container if "image" in container else {key: value for key, value in container.items() if key != "name"}
+
+
+def _added(fields, earlier):
+    added = {name: _added(tree, earlier[name]) if name in earlier else tree for name, tree in fields.items()}
+    return {name: tree for name, tree in added.items() if tree or name not in earlier}
 
 
 def _take(owned, taken):

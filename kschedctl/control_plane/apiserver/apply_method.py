@@ -1,7 +1,8 @@
 """Decide which tool applies each manifest of a release, and whether it does so on the server side.
 
-The evidence is, in this order: the manifest's own labels, the field managers and labels of its live object, and the
-other objects of the release. Without any, it is kubectl's client-side apply.
+The evidence is, in this order: the question's own run of Helm, the manifest's own labels, the latest field managers
+and the labels of its live object, and the other objects of the release. Without any, it is kubectl's client-side
+apply.
 """
 
 from __future__ import annotations
@@ -16,8 +17,17 @@ from msgspec.structs import replace
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.release import Release
-from kschedctl.objects.meta import ObjectMeta, TopLevel
-from kschedctl.products.appliers import APPLIERS, HELM_CLI, KUBECTL, Applier, ApplySetting
+from kschedctl.control_plane.workloads.workload import key_of
+from kschedctl.objects.meta import ObjectMeta, ToolFields, TopLevel
+from kschedctl.products.appliers import (
+    APPLIERS,
+    HELM_CLI,
+    KUBECTL,
+    KUBECTL_COMMANDS,
+    Applier,
+    ApplySetting,
+    applier_of,
+)
 from kschedctl.products.deploy_tools import CHART_LABEL, RELEASE_LABEL, Option
 from kschedctl.products.sync_errors import RENDERED
 
@@ -29,11 +39,13 @@ class ApplyMethod(Struct, frozen=True):
         applier: The deploy tool.
         is_server_side: Whether it uses a server-side apply, or None if the input does not show that.
         replaces: Whether it overwrites the live object instead of merging into it.
+        adopted_managers: How the names of the managers start whose fields it takes over in this object.
     """
 
     applier: Applier
     is_server_side: bool | None
     replaces: bool = False
+    adopted_managers: tuple[str, ...] = ()
 
 
 class ApplyMethods:
@@ -44,26 +56,43 @@ class ApplyMethods:
         self._release = release
 
     def of_object(self, manifest: TopLevel) -> ApplyMethod:
-        """Return the method for a manifest of a simulated kind."""
+        """Return the method for a manifest of a simulated kind. One that is merged keeps the tool of its merge."""
+        merge = self._manifests.merges.get(key_of(manifest))
+        return self._method_of(manifest, applier_of(merge.history.tool.manager) if merge else None)
+
+    def possible_methods(self, manifest: TopLevel) -> list[ApplyMethod]:
+        """Return the methods of all tools that may apply a manifest, the expected one first."""
+        expected = self._method_of(manifest, None)
         marks = _marks(manifest.metadata)
         live = self._release.live_object(manifest)
-        method = self._decide(marks, live)
-        is_replaced = self._release.has_option(manifest, Option.REPLACE)
+        if live is None or self._manifests.helm or _marked_applier(marks):
+            return [expected]
+        return [expected, *(self._method_of(manifest, applier) for applier in _possible_appliers(live, marks)[1:])]
+
+    def _method_of(self, manifest: TopLevel, applier: Applier | None) -> ApplyMethod:
+        marks = _marks(manifest.metadata)
+        live = self._release.live_object(manifest)
+        live_marks = _marks(live.metadata) if live else {}
+        method = self._decide(marks, live, applier)
+        is_replaced = method.applier.replaces or self._release.has_option(manifest, Option.REPLACE)
         if (setting := method.applier.setting) and setting.replacing_value:
-            resource = self._resource(setting, {**(_marks(live.metadata) if live else {}), **marks})
+            resource = self._resource(setting, live_marks | marks)
             values = [item.text for item in resource.at(setting.path).items] if resource else []
             is_replaced |= setting.replacing_value in values
-        return replace(method, replaces=is_replaced)
+        mark = method.applier.no_adoption_mark
+        adopts = mark is None or all(each.get(mark[0], "").lower() != mark[1] for each in (marks, live_marks))
+        adopted_managers = method.applier.adopted_managers if adopts else ()
+        return replace(method, replaces=is_replaced, adopted_managers=adopted_managers)
 
     def of_document(self, document: Mapping[str, Any]) -> ApplyMethod:
         """Return the method for a manifest of another kind, whose live object the input does not have."""
         metadata = Field("", document)["metadata"]
         return self._decide({**metadata["labels"].mapping, **metadata["annotations"].mapping}, None)
 
-    def _decide(self, marks: Mapping[str, Any], live: TopLevel | None) -> ApplyMethod:
+    def _decide(self, marks: Mapping[str, Any], live: TopLevel | None, applier: Applier | None = None) -> ApplyMethod:
         siblings = self._live_methods.get(_application_of(marks), [])
-        observed = siblings if live is None else [_method_of_live(live)]
-        applier = _marked_applier(marks) or _likely_applier(marks, observed)
+        observed = siblings if live is None else [_method_of_live(live, marks)]
+        applier = applier or _marked_applier(marks) or _likely_applier(marks, observed)
         if helm := self._manifests.helm:
             applier = HELM_CLI
             if helm.is_server_side is not None:
@@ -73,6 +102,8 @@ class ApplyMethods:
             choice = self._choice(applier.setting, all_marks, marks, is_install=not siblings)
             if choice is not None:
                 return ApplyMethod(applier, choice)
+        if live is not None and _fields_of(live, applier):
+            observed = [_last_method(live, applier)]
         sides = {method.is_server_side for method in observed if method.applier is applier}
         if not sides:
             return ApplyMethod(applier, applier.is_server_side)
@@ -85,7 +116,7 @@ class ApplyMethods:
         for manifest in self._release.resources:
             if (live := self._release.live_object(manifest)) is None:
                 continue
-            method = _method_of_live(live)
+            method = _method_of_live(live, _marks(manifest.metadata))
             # A manifest that names no application may belong to any of them.
             for application in ((), _application_of(_marks(manifest.metadata))):
                 if method not in methods.setdefault(application, []):
@@ -138,16 +169,45 @@ def _marked_applier(marks: Mapping[str, Any]) -> Applier | None:
     return next((applier for applier in APPLIERS if marks.keys() & applier.markers), None)
 
 
-def _method_of_live(live: TopLevel) -> ApplyMethod:
-    """Return how a live object was last applied."""
-    marked = _marked_applier(_marks(live.metadata))
+def _method_of_live(live: TopLevel, marks: Mapping[str, Any]) -> ApplyMethod:
+    """Return how the expected tool has last applied a live object. `marks` are those of its manifest."""
+    return _last_method(live, _possible_appliers(live, marks)[0])
+
+
+def _last_method(live: TopLevel, applier: Applier) -> ApplyMethod:
+    fields = _fields_of(live, applier)
+    return ApplyMethod(applier, (applier.is_server_side or fields.server_side) if fields else applier.is_server_side)
+
+
+def _fields_of(live: TopLevel, applier: Applier) -> ToolFields | None:
+    """Return the summary for a tool, if it has written the object."""
     ownership = live.metadata.kschedctl_ownership
-    for applier in APPLIERS:
-        if ownership and ownership.manager == applier.manager:
-            return ApplyMethod(applier, applier.is_server_side or ownership.server_side)
-        if applier is marked:
-            return ApplyMethod(applier, applier.is_server_side)
-    return ApplyMethod(KUBECTL, KUBECTL.is_server_side)
+    fields = ownership.for_tool(applier.manager) if ownership else None
+    return fields if fields and fields.manager == applier.manager else None
+
+
+def _possible_appliers(live: TopLevel, marks: Mapping[str, Any]) -> list[Applier]:
+    """Return the tools that may deploy a live object next, the most likely first."""
+    ownership = live.metadata.kschedctl_ownership
+    latest = applier_of(ownership.manager) if ownership else None
+    live_marks = _marks(live.metadata)
+    if ownership is None or latest is None or not ownership.earlier_tools:
+        # Nothing shows when a mark was set, so precedence decides.
+        shown = (latest, _marked_applier(live_marks))
+        return [next((applier for applier in APPLIERS if applier in shown), KUBECTL)]
+
+    def remains_possible(applier: Applier) -> bool:
+        is_marked = bool(live_marks.keys() & applier.markers)
+        if applier.reconciles:
+            return is_marked
+        # `kubectl replace` erases what other tools have recorded, unless it only edits a copy of the live object.
+        if applier is KUBECTL:
+            return latest.replaces and ownership.unapplied is not None
+        # A chart's manifest may also be for `helm template | kubectl apply`.
+        return is_marked and (latest.replaces or (latest is KUBECTL and CHART_LABEL in marks.items()))
+
+    others = [applier for applier in APPLIERS if applier is not latest and remains_possible(applier)]
+    return [*others, latest] if latest in KUBECTL_COMMANDS else [latest, *others]
 
 
 def _likely_applier(marks: Mapping[str, Any], observed: Sequence[ApplyMethod]) -> Applier:

@@ -17,7 +17,7 @@ from kschedctl.control_plane.admission.validation.value_types import fields_of_t
 from kschedctl.control_plane.apiserver.apply_method import ApplyMethod
 from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.control_plane.apiserver.state import AdmissionInputs
-from kschedctl.objects.meta import FieldOwnership
+from kschedctl.objects.meta import ToolFields
 from kschedctl.sources.applied.field_managers import QUANTITY_MAPS, KeyedPath, path_digest, value_digest
 from kschedctl.sources.parsing.line_map import FieldPath, path_text
 
@@ -73,7 +73,8 @@ def apply_violations(
         yield from _repeated_keys(fields, method)
         yield from _unknown_fields(fields, method)
         if request.old_object and (ownership := request.old_object.metadata.kschedctl_ownership):
-            yield from _conflicts(fields, ownership, method, merge.live if merge else {})
+            tool_fields = ownership.for_tool(method.applier.manager)
+            yield from _conflicts(fields, tool_fields, method, merge.live if merge else {})
         return
     # The input reader and a dry run have their own findings for unknown fields.
     is_reported = request.is_answered or (request.object is not None and bool(release.unknown_fields))
@@ -177,7 +178,7 @@ def _unknown_fields(fields: list[_ManifestField], method: ApplyMethod) -> Iterat
 
 
 def _conflicts(
-    fields: list[_ManifestField], ownership: FieldOwnership, method: ApplyMethod, live: Mapping[str, Any]
+    fields: list[_ManifestField], ownership: ToolFields, method: ApplyMethod, live: Mapping[str, Any]
 ) -> Iterator[RuleViolation]:
     """Yield the fields that another manager owns with another value."""
     applier = method.applier

@@ -25,7 +25,7 @@ def applied_clashes(
 ) -> Iterator[RuleViolation]:
     """Yield the variables of a manifest whose live source its deploy tool leaves in place."""
     tool = method.applier.name
-    for variable, source in () if method.replaces else changed_sources(document, live):
+    for variable, source in () if method.replaces else changed_sources(document, live, method.applier.manager):
         cause = f"the live {source.field} comes from {source.manager or 'an edit in the cluster'}"
         is_kept = _keeps_source(variable, source, method, release.base_document(document))
         if is_kept is None:
@@ -40,7 +40,7 @@ def _keeps_source(
 ) -> bool | None:
     """Return whether an apply leaves the live source in place, or None if the input does not show it."""
     applier = method.applier
-    is_foreign = bool(source.manager) and not source.manager.startswith(applier.adopted_managers)
+    is_foreign = bool(source.manager) and not source.manager.startswith(method.adopted_managers)
     if method.is_server_side:
         return is_foreign
     if _removes_explicitly(variable, source):
@@ -53,13 +53,16 @@ def _keeps_source(
     return (variable.container, variable.name, source.field) not in source_names(previous) if previous else None
 
 
-def changed_sources(document: Mapping[str, Any], live: TopLevel | None) -> Iterator[tuple[Variable, VariableSource]]:
-    """Yield each written variable whose live source is known to be another one, with that source."""
+def changed_sources(
+    document: Mapping[str, Any], live: TopLevel | None, manager: str = ""
+) -> Iterator[tuple[Variable, VariableSource]]:
+    """Yield each variable that a tool writes, and whose live source is known to be another one, with that source."""
     ownership = live.metadata.kschedctl_ownership if live else None
-    if ownership is None or not ownership.variables:
+    sources = ownership.for_tool(manager).variables if ownership else {}
+    if not sources:
         return
     for variable in variables_of(document):
-        source = ownership.variables.get(variable.digest)
+        source = sources.get(variable.digest)
         if source is not None and variable.source not in ("", source.field):
             yield variable, source
 

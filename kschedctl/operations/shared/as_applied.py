@@ -74,7 +74,7 @@ def answer_as_applied(
 def _alternatives_to(prepared: PreparedSimulation) -> list[OtherApply]:
     release = prepared.release
     pruned = pruned_objects(prepared)
-    is_open = pruned or release.edits or any(merge.doubtful for merge in release.merges.values())
+    is_open = pruned or release.edits or any(merge.doubtful or merge.other_tools for merge in release.merges.values())
     if not is_open or prepared.cluster.is_at_rest:  # a question within a question has been through this
         return []
     from kschedctl.operations.shared.other_applies import other_applies

@@ -1,7 +1,8 @@
 """Ask a question again if the input does not show all that the deploy tool does. Another answer is a doubt.
 
-Helm may reset a live field that it is expected to keep, or the reverse. In a gate, a manifest with the live object's
-uid may be applied and not edited, and an object that only the base revision has may stay.
+Another of the tools that have written an object may apply it. Helm may reset a live field that it is expected to keep,
+or the reverse. In a gate, a manifest with the live object's uid may be applied and not edited, and an object that only
+the base revision has may stay.
 """
 
 from __future__ import annotations
@@ -19,15 +20,15 @@ from kschedctl.control_plane.workloads.release import Release
 from kschedctl.control_plane.workloads.replica_bounds import scale_target_key
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.diagnosis.causes.suspects.bisection import smallest_set
-from kschedctl.diagnosis.findings.checks.merges import doubt_about_merges, doubt_about_pruning
+from kschedctl.diagnosis.findings.checks.merges import doubt_about_merges, doubt_about_pruning, doubt_about_tool
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.operations.shared.alternatives import Alternative
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.shared.standing import Standing
-from kschedctl.products.appliers import KUBECTL, PRUNING_MARKS
-from kschedctl.whatif.changes.merges import with_other_outcomes
+from kschedctl.products.appliers import APPLIERS, KUBECTL_COMMANDS, PRUNING_MARKS, Applier, applier_of
+from kschedctl.whatif.changes.merges import with_other_outcomes, with_other_tool
 
 
 class OtherApply(NamedTuple):
@@ -58,6 +59,7 @@ def other_applies(prepared: PreparedSimulation, pruned: Sequence[TopLevel]) -> l
 
     edited = [key for key, edit in release.edits.items() if edit.merged is not edit.written]
     others = [
+        *(_apply_by(tool, prepared) for tool in APPLIERS),
         OtherApply(list(_doubtful_keys(prepared)), with_other_merges, merge_doubt, Alternative.OTHER_MERGE),
         OtherApply(
             edited if release.is_for_deployment else [], with_other_merges, merge_doubt, Alternative.OTHER_MERGE
@@ -70,6 +72,17 @@ def other_applies(prepared: PreparedSimulation, pruned: Sequence[TopLevel]) -> l
         ),
     ]
     return [other for other in others if other.keys]
+
+
+def _apply_by(tool: Applier, prepared: PreparedSimulation) -> OtherApply:
+    """Return the alternative in which a tool applies the objects for which it is possible, but not expected."""
+    release = prepared.release
+    return OtherApply(
+        [key for key, merge in release.merges.items() if any(other.tool == tool for other in merge.other_tools)],
+        lambda keys: replace(prepared, release=with_other_tool(release, keys, tool)),
+        lambda keys, problem, fails: doubt_about_tool(release, keys, tool.name, problem, fails=fails),
+        Alternative.OTHER_MERGE,
+    )
 
 
 def _doubtful_keys(prepared: PreparedSimulation) -> Iterator[WorkloadKey]:
@@ -95,10 +108,11 @@ def _never_pruned(prepared: PreparedSimulation, pruned: Sequence[TopLevel]) -> l
         if live is None or ownership is None:
             continue
         # Without `managedFields`, the last-applied configuration is taken for kubectl's.
-        if ownership.manager != KUBECTL.manager and (ownership.manager or ownership.unapplied is None):
+        is_kubectl = applier_of(ownership.manager) in KUBECTL_COMMANDS
+        if not is_kubectl and (ownership.manager or ownership.unapplied is None):
             continue
         is_marked = any(mark.label in live.metadata.labels for mark in PRUNING_MARKS)
-        if methods.of_object(manifest).applier is KUBECTL and not is_marked:
+        if methods.of_object(manifest).applier in KUBECTL_COMMANDS and not is_marked:
             keys.append(key_of(manifest))
     return keys
 

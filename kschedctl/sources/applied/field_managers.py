@@ -1,6 +1,6 @@
 """Reduce `metadata.managedFields` to what decides the next apply of an object.
 
-That is the deploy tool, its kind of apply, and the fields that other managers own. Such a field may be an environment
+That is each deploy tool, its kind of apply, and the fields that other managers own. Such a field may be an environment
 variable, so neither its path nor its value is kept, only a short digest of each. A manifest's fields get the same
 digests, which shows whether it sets one of them to another value.
 """
@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from kschedctl.objects.digests.template_digest import normalized
-from kschedctl.objects.meta import FieldOwnership
+from kschedctl.objects.meta import ToolFields
 from kschedctl.products.appliers import APPLIERS, Applier
 
 KeyedPath = tuple[str | Mapping[str, Any], ...]
@@ -39,26 +39,42 @@ def _digest(data: object) -> str:
     return sha256(json.dumps(data, sort_keys=True, default=str).encode()).hexdigest()
 
 
-def ownership_of(document: Mapping[str, Any]) -> FieldOwnership | None:
-    """Return the deploy tool of a stored object and the fields that it can conflict with, if that tool is known."""
-    applier = _applier_of(_entries_of(document))
-    if applier is None:
-        return None
-    own_entries, other_entries = tool_entries(document)
-    # kubectl's first server-side apply removes its client-side entry, so of two in one second, that one is the later.
-    latest = max(own_entries, key=lambda entry: (entry.get("time") or "", entry["manager"] != applier.manager))
-    others = _digests_by_manager(document, other_entries) if applier.force_flag else {}
-    return FieldOwnership(manager=applier.manager, server_side=latest.get("operation") == "Apply", others=others)
+def deploy_tools_of(document: Mapping[str, Any]) -> list[Applier]:
+    """Return the known tools that own a field of a stored object, the latest first.
 
-
-def tool_entries(document: Mapping[str, Any]) -> tuple[list[_Entry], list[_Entry]]:
-    """Split `managedFields` into the deploy tool's entries and the others. Without a known tool, both are empty."""
+    An entry lasts as long as it owns one field, so a tool may have stopped deploying the object long ago.
+    """
     entries = _entries_of(document)
-    if (applier := _applier_of(entries)) is None:
-        return [], []
+    times: dict[int, str] = {}
+    for index, applier in enumerate(APPLIERS):
+        if own_entries := [entry for entry in entries if _is_written_by(applier, entry)]:
+            times[index] = max(map(_time_of, own_entries))
+    if times:
+        return [APPLIERS[index] for index in sorted(times, key=times.__getitem__, reverse=True)]
+    managers = {entry.get("manager") for entry in entries} - {""}
+    return [applier for applier in APPLIERS if applier.creation_manager in managers]
+
+
+def tool_fields(document: Mapping[str, Any], applier: Applier) -> ToolFields:
+    """Return how one of the `deploy_tools_of` an object has applied it, and the fields that it can conflict with."""
+    own_entries, other_entries = tool_entries(document, applier)
+    # kubectl's first server-side apply removes its client-side entry, so of two in one second, that one is the later.
+    latest = max(own_entries, key=lambda entry: (_time_of(entry), entry["manager"] != applier.manager))
+    others = _digests_by_manager(document, other_entries) if applier.force_flag else {}
+    return ToolFields(manager=applier.manager, server_side=latest.get("operation") == "Apply", others=others)
+
+
+def tool_entries(document: Mapping[str, Any], applier: Applier) -> tuple[list[_Entry], list[_Entry]]:
+    """Split `managedFields` into a deploy tool's entries and the others."""
+    entries = _entries_of(document)
     own_entries = [entry for entry in entries if _is_written_by(applier, entry)]
     own_entries = own_entries or [entry for entry in entries if entry.get("manager") == applier.creation_manager]
     return own_entries, [entry for entry in entries if entry not in own_entries]
+
+
+def _time_of(entry: _Entry) -> str:
+    """The API server writes every time in UTC and in one format, so the texts sort by time."""
+    return str(entry.get("time") or "")
 
 
 def _entries_of(document: Mapping[str, Any]) -> list[_Entry]:
@@ -69,14 +85,6 @@ def _entries_of(document: Mapping[str, Any]) -> list[_Entry]:
         for entry in entries
         if entry.get("subresource") != "status" and entry.get("manager") != "kubectl-last-applied"
     ]
-
-
-def _applier_of(entries: Sequence[_Entry]) -> Applier | None:
-    for applier in APPLIERS:
-        if any(_is_written_by(applier, entry) for entry in entries):
-            return applier
-    managers = {entry.get("manager") for entry in entries} - {""}
-    return next((applier for applier in APPLIERS if applier.creation_manager in managers), None)
 
 
 def _is_written_by(applier: Applier, entry: _Entry) -> bool:

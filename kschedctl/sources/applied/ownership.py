@@ -6,13 +6,13 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
-from kschedctl.objects.meta import FieldOwnership, TopLevel
-from kschedctl.products.appliers import KUBECTL
+from kschedctl.objects.meta import FieldOwnership, ToolFields, TopLevel
+from kschedctl.products.appliers import KUBECTL, Applier
 from kschedctl.sources.applied.applied_fields import field_digest, foreign_fields, mergeable_fields, unapplied_fields
-from kschedctl.sources.applied.field_managers import ownership_of, tool_entries
+from kschedctl.sources.applied.field_managers import deploy_tools_of, tool_entries, tool_fields
 from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
 from kschedctl.sources.parsing.untyped_data import mapping_at
 
@@ -24,22 +24,29 @@ def summarize_ownership(obj: TopLevel, source: Mapping[str, Any]) -> FieldOwners
         AttributeError, KeyError, TypeError, ValueError: The source is malformed.
     """
     document = {**source, "apiVersion": source.get("apiVersion") or KIND_BY_TYPE[type(obj)].api_versions[0]}
-    ownership = ownership_of(document)
+    appliers = deploy_tools_of(document)
     last_applied = _last_applied(obj, document["apiVersion"])
-    if ownership is None and last_applied is None:
+    if not appliers and last_applied is None:
         return None
-    ownership = ownership or FieldOwnership(manager=_annotator(document))
     fields = mergeable_fields(type(obj), document)
-    own_entries, other_entries = tool_entries(document)
-    if last_applied is not None:
-        ownership = replace(ownership, unapplied=unapplied_fields(fields, last_applied))
-    elif own_entries and all(entry["manager"] == KUBECTL.creation_manager for entry in own_entries):
-        ownership = replace(ownership, unapplied=(field_digest(()),))
-    if own_entries and all(_has_same_fields(entry.get("apiVersion"), document["apiVersion"]) for entry in own_entries):
+    unapplied = None if last_applied is None else unapplied_fields(fields, last_applied)
+    if not appliers:
+        return FieldOwnership(manager=_annotator(document), unapplied=unapplied)
+    latest, *earlier = (_summary_for(applier, document, fields, unapplied) for applier in appliers)
+    return FieldOwnership(**asdict(latest), earlier_tools=tuple(earlier))
+
+
+def _summary_for(
+    applier: Applier, document: Mapping[str, Any], fields: Mapping[str, Any], unapplied: tuple[str, ...] | None
+) -> ToolFields:
+    own_entries, other_entries = tool_entries(document, applier)
+    if unapplied is None and all(entry["manager"] == KUBECTL.creation_manager for entry in own_entries):
+        unapplied = (field_digest(()),)
+    foreign = None
+    if all(_has_same_fields(entry.get("apiVersion"), document["apiVersion"]) for entry in own_entries):
         is_built_in = is_upstream_group(document["apiVersion"])
         foreign = foreign_fields(fields, own_entries, other_entries, is_built_in=is_built_in)
-        ownership = replace(ownership, foreign=foreign)
-    return ownership
+    return replace(tool_fields(document, applier), unapplied=unapplied, foreign=foreign)
 
 
 def _last_applied(obj: TopLevel, api_version: str) -> Mapping[str, Any] | None:

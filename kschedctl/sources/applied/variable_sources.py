@@ -10,8 +10,11 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from msgspec.structs import replace
+
 from kschedctl.objects.digests.template_digest import CONTAINER_LISTS
-from kschedctl.objects.meta import VariableSource
+from kschedctl.objects.meta import FieldOwnership, VariableSource
+from kschedctl.products.appliers import applier_of
 from kschedctl.sources.applied.field_managers import path_digest, tool_entries
 from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
 from kschedctl.sources.parsing.line_map import FieldPath
@@ -75,14 +78,21 @@ def source_names(document: Mapping[str, Any]) -> set[tuple[str, str, str]]:
     return {(variable.container, variable.name, variable.source) for variable in variables_of(document)}
 
 
-def variable_sources(document: Mapping[str, Any]) -> dict[str, VariableSource]:
-    """Return the sources of a stored workload by digest. A plain value that its deploy tool has set is left out."""
+def with_variable_sources(ownership: FieldOwnership, document: Mapping[str, Any]) -> FieldOwnership:
+    """Add the sources of a stored workload to the summary for each of its deploy tools."""
+    earlier = [replace(tool, variables=_sources(document, tool.manager)) for tool in ownership.earlier_tools]
+    return replace(ownership, variables=_sources(document, ownership.manager), earlier_tools=tuple(earlier))
+
+
+def _sources(document: Mapping[str, Any], tool_manager: str) -> dict[str, VariableSource]:
+    """Return the sources by digest. A plain value that the deploy tool has set is left out."""
     variables = [variable for variable in variables_of(document) if variable.source]
     if not variables:
         return {}
     last_applied = mapping_at(document, "metadata", "annotations").get(LAST_APPLIED)
     applied = source_names(json.loads(last_applied)) if last_applied else None
-    _, entries = tool_entries(document)
+    applier = applier_of(tool_manager)
+    entries = tool_entries(document, applier)[1] if applier else []
     sources = {}
     for variable in variables:
         source = VariableSource(

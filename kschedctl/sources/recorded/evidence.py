@@ -263,15 +263,16 @@ def _with_variable_sources(obj: _T, source: Mapping[str, Any] | msgspec.Raw | me
         return obj
     if not isinstance(source, Mapping) and b'"env"' not in bytes(source):
         return obj
-    from kschedctl.sources.applied.variable_sources import variable_sources
+    from kschedctl.sources.applied.variable_sources import with_variable_sources
 
+    known = obj.metadata.kschedctl_ownership or FieldOwnership()
     try:
-        variables = variable_sources(source if isinstance(source, Mapping) else msgspec.json.decode(source))
+        document = source if isinstance(source, Mapping) else msgspec.json.decode(source)
+        ownership = with_variable_sources(known, document)
     except (*_DECODE_ERRORS, AttributeError, TypeError, ValueError):
         return obj
-    if not variables:
+    if not any(tool.variables for tool in (ownership, *ownership.earlier_tools)):
         return obj
-    ownership = replace(obj.metadata.kschedctl_ownership or FieldOwnership(), variables=variables)
     return replace(obj, metadata=replace(obj.metadata, kschedctl_ownership=ownership))
 
 

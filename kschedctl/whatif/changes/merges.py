@@ -26,6 +26,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.patches.json_patch import Operation, apply_patch
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
+from kschedctl.products.appliers import Applier
 from kschedctl.products.deploy_tools import DEPLOY_TOOLS, RELEASE_LABEL
 from kschedctl.sources.applied.applied_fields import mergeable_fields
 from kschedctl.sources.parsing.untyped_data import mapping_at
@@ -68,7 +69,7 @@ def with_merges(
             continue
         key = key_of(manifest)
         earlier = PreviousManifest(previous_documents[key], is_stored) if key in previous_documents else None
-        if merge := _merge_of(manifest, written, live, methods.of_object(manifest), earlier):
+        if merge := _merge_of(manifest, written, live, methods.possible_methods(manifest), earlier):
             (edits if _is_edit(manifest, live) else merges)[key] = merge
     return with_results(replace(release, edits=edits), merges)
 
@@ -78,7 +79,7 @@ def applied_alone(
 ) -> tuple[TopLevel, Mapping[str, Any]]:
     """Return the merged object and its document, for a manifest that belongs to no release."""
     method = ApplyMethods(ManifestSet(), Release([manifest], [live])).of_object(manifest)
-    merge = None if _is_edit(manifest, live) else _merge_of(manifest, written, live, method)
+    merge = None if _is_edit(manifest, live) else _merge_of(manifest, written, live, [method])
     return (manifest, written) if merge is None else (merged_object(merge), merge.merged)
 
 
@@ -97,10 +98,10 @@ def _merge_of(
     manifest: TopLevel,
     written: Mapping[str, Any],
     live: TopLevel,
-    method: ApplyMethod,
+    methods: Sequence[ApplyMethod],
     previous: PreviousManifest | None = None,
 ) -> Merge | None:
-    """Return what an apply makes of one live object, or None if the input does not show that."""
+    """Return what the first of some methods makes of a live object, or None if the input does not show that."""
     ownership = live.metadata.kschedctl_ownership
     if isinstance(live, _NEVER_MERGED) or not (ownership or (previous and previous.is_stored)):
         return None
@@ -108,15 +109,31 @@ def _merge_of(
     if document["apiVersion"] != written["apiVersion"] or any(validate_value_types(written)):
         return None
     fields = _live_fields(live, document)
-    history = apply_history(
-        method.applier, ownership, fields, written["apiVersion"], previous, is_server_side=bool(method.is_server_side)
-    )
+    history, *others = (_history_of(method, ownership, fields, written["apiVersion"], previous) for method in methods)
     if history is None:
         return None
-    if method.replaces:
-        history = ApplyHistory(method.applier, Strategy.REPLACE)
     # The copy separates YAML aliases, and gives every key the type that it has on the way to the API server.
-    return merge_documents(manifest, json.loads(json.dumps(written)), fields, history)
+    merge = merge_documents(manifest, json.loads(json.dumps(written)), fields, history)
+    return replace(merge, other_tools=tuple(filter(None, others)))
+
+
+def _history_of(
+    method: ApplyMethod,
+    ownership: FieldOwnership | None,
+    live: Mapping[str, Any],
+    api_version: str,
+    previous: PreviousManifest | None,
+) -> ApplyHistory | None:
+    history = apply_history(
+        method.applier,
+        ownership,
+        live,
+        api_version,
+        previous,
+        is_server_side=bool(method.is_server_side),
+        adopted_managers=method.adopted_managers,
+    )
+    return ApplyHistory(method.applier, Strategy.REPLACE) if history and method.replaces else history
 
 
 def _live_fields(live: TopLevel, document: Mapping[str, Any]) -> dict[str, Any]:
@@ -169,7 +186,8 @@ def with_new_manifest(
         return replace(release, edits={**release.edits, key: edit})
     merge = release.merges[key]
     live = apply_patch(merge.live, live_patch)
-    return with_results(release, {key: merge_documents(manifest, written, live, merge.history)})
+    new_merge = merge_documents(manifest, written, live, merge.history)
+    return with_results(release, {key: replace(new_merge, other_tools=merge.other_tools)})
 
 
 def with_results(release: ManifestSet, merges: Mapping[WorkloadKey, Merge]) -> ManifestSet:
@@ -202,6 +220,17 @@ def with_other_outcomes(release: ManifestSet, keys: Iterable[WorkloadKey]) -> Ma
         merges[key] = merge_documents(manifest, merge.written, merge.live, merge.history, reverses_doubts=is_reversed)
     edits = {key: edit for key, edit in release.edits.items() if key not in merges}
     return with_results(replace(release, edits=edits), merges)
+
+
+def with_other_tool(release: ManifestSet, keys: Iterable[WorkloadKey], tool: Applier) -> ManifestSet:
+    """Return a release in which one of their `other_tools` applies some objects."""
+    current = {key_of(obj): obj for obj in release.objects}
+    merges = {}
+    for key in keys:
+        merge = release.merges[key]
+        history = next(history for history in merge.other_tools if history.tool == tool)
+        merges[key] = merge_documents(with_marks_of(current[key], merge.manifest), merge.written, merge.live, history)
+    return with_results(release, merges)
 
 
 def _with_objects(

@@ -73,6 +73,7 @@ class Merge(Struct, frozen=True):
         kept: The live fields in it. A replica count that stays is left out, so that it can change until the apply.
         doubtful: The live fields whose fate only the previous manifest shows, if that is not known.
         dropped_replicas: The live count, if the apply removes that field and so scales the workload to 1.
+        other_tools: The histories of the other tools that may apply the manifest instead.
     """
 
     manifest: TopLevel
@@ -83,6 +84,7 @@ class Merge(Struct, frozen=True):
     kept: Sequence[KeptField] = ()
     doubtful: Sequence[KeptField] = ()
     dropped_replicas: int | None = None
+    other_tools: Sequence[ApplyHistory] = ()
 
     def kept_field_at(self, path: str) -> KeptField | None:
         """Return the kept field that a JSON Pointer into the merged object leads to, or into."""

@@ -9,9 +9,9 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kschedctl.objects.kinds import is_upstream_group
-from kschedctl.objects.meta import FieldOwnership
+from kschedctl.objects.meta import FieldOwnership, ToolFields
 from kschedctl.objects.patches.keyed_paths import KeyedPath
-from kschedctl.products.appliers import APPLIERS, KUBECTL, Applier
+from kschedctl.products.appliers import KUBECTL, KUBECTL_REPLACE, Applier, applier_of
 from kschedctl.sources.applied.applied_fields import NO_MANAGER, field_digest, unapplied_fields
 
 _EVERY_FIELD: Final = frozenset([field_digest(())])
@@ -76,22 +76,29 @@ def _digests_up_from(path: KeyedPath) -> Iterator[str]:
 
 def apply_history(
     tool: Applier,
-    ownership: FieldOwnership | None,
+    summaries: FieldOwnership | None,
     live: Mapping[str, Any],
     api_version: str,
     previous: PreviousManifest | None,
     *,
     is_server_side: bool,
+    adopted_managers: tuple[str, ...],
 ) -> ApplyHistory | None:
     """Return the evidence for a merge into the `live` fields, or None if the input has none."""
+    if tool.replaces:
+        return ApplyHistory(tool, Strategy.REPLACE)
+    ownership = summaries.for_tool(tool.manager) if summaries else None
     if is_server_side:
-        return _server_side_history(tool, ownership) if ownership else None
+        return _server_side_history(tool, ownership, adopted_managers) if ownership else None
     if not tool.stores_manifest:
         return _last_applied_history(tool, ownership) if ownership else None
     strategy = Strategy.THREE_WAY if is_upstream_group(api_version) else Strategy.TWO_WAY
     owners = _owners(ownership) if ownership else None
-    last_tool = _tool_of(ownership) if ownership else None
-    if last_tool is not None and not last_tool.stores_manifest:
+    last_tool = applier_of(ownership.manager) if ownership else None
+    # `kubectl replace --force` erases every entry, so it hides that the release has the object.
+    is_recreated = summaries is not None and last_tool is KUBECTL_REPLACE and not summaries.earlier_tools
+    is_in_release = is_recreated or (previous is not None and previous.is_stored)
+    if last_tool is not None and not (last_tool.stores_manifest or is_in_release):
         # Helm takes the new manifest for the previous one of an object that it adopts.
         return ApplyHistory(tool, Strategy.THREE_WAY, _EVERY_FIELD, owners or {})
     if previous is None:
@@ -102,27 +109,29 @@ def apply_history(
     return ApplyHistory(tool, strategy, unapplied, owners or {}, previous.document, is_exact=previous.is_stored)
 
 
-def _last_applied_history(tool: Applier, ownership: FieldOwnership) -> ApplyHistory | None:
+def _last_applied_history(tool: Applier, ownership: ToolFields) -> ApplyHistory | None:
     owners = _owners(ownership)
     if ownership.unapplied is not None:
         return ApplyHistory(tool, Strategy.THREE_WAY, frozenset(ownership.unapplied), owners or {})
     if owners is None:
         return None
-    last_tool = _tool_of(ownership)
+    last_tool = applier_of(ownership.manager)
     if last_tool is not tool and last_tool is not KUBECTL:  # Without the annotation, a first apply removes nothing.
         return ApplyHistory(tool, Strategy.THREE_WAY, _EVERY_FIELD, owners)
     # An export has dropped the annotation. Argo CD also lacks it if a whole Application replaces its objects.
     return ApplyHistory(tool, Strategy.THREE_WAY, None, owners, is_exact=False) if tool is KUBECTL else None
 
 
-def _server_side_history(tool: Applier, ownership: FieldOwnership) -> ApplyHistory | None:
+def _server_side_history(
+    tool: Applier, ownership: ToolFields, adopted_managers: tuple[str, ...]
+) -> ApplyHistory | None:
     owners = _owners(ownership)
-    last_tool = _tool_of(ownership)
+    last_tool = applier_of(ownership.manager)
     if owners is None or last_tool is None:
         return None
 
     def is_adopted(manager: str) -> bool:
-        return manager.startswith(tool.adopted_managers) and "/" not in manager
+        return manager.startswith(adopted_managers) and "/" not in manager
 
     remaining = {digest: tuple(name for name in names if not is_adopted(name)) for digest, names in owners.items()}
     owners = {digest: names for digest, names in remaining.items() if names}
@@ -134,13 +143,9 @@ def _server_side_history(tool: Applier, ownership: FieldOwnership) -> ApplyHisto
     return ApplyHistory(tool, Strategy.SERVER_SIDE, None, owners, is_exact=is_exact)
 
 
-def _tool_of(ownership: FieldOwnership) -> Applier | None:
-    return next((applier for applier in APPLIERS if applier.manager == ownership.manager), None)
-
-
-def _owners(ownership: FieldOwnership) -> dict[str, tuple[str, ...]] | None:
+def _owners(ownership: ToolFields) -> dict[str, tuple[str, ...]] | None:
     """Index the foreign fields. An earlier snapshot has them only for a tool that they can conflict with."""
-    tool = _tool_of(ownership)
+    tool = applier_of(ownership.manager)
     if ownership.foreign is None and not (ownership.server_side and tool and tool.force_flag):
         return None
     owners: dict[str, tuple[str, ...]] = {}

@@ -35,8 +35,8 @@ FIELD_MAY_STAY = register(
     "field-may-stay",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "The answer depends on whether the apply keeps a live field. Only Helm's stored manifest shows that, or the "
-    "manifest has the live object's uid.",
+    "The answer depends on what the apply does to a live field. Only Helm's stored manifest shows that, several tools "
+    "may deploy the object, or the manifest has the live object's uid.",
     "it is not known which live fields of {} stay",
     "Pass the deployed revision with --base, or use helm whatif with the live cluster",
     excuse=Excuse.GAP_IN_TEST,
@@ -101,6 +101,22 @@ def doubt_about_merges(release: ManifestSet, keys: Sequence[WorkloadKey], proble
         place=release.locate_field(key),
         evidence=[evidence],
         next_step=next_step,
+    )
+
+
+def doubt_about_tool(
+    release: ManifestSet, keys: Sequence[WorkloadKey], tool_name: str, problem: str, *, fails: bool
+) -> Finding:
+    """Return the doubt about some objects whose apply by another tool changes the expected answer."""
+    expected_name = release.merges[keys[0]].history.tool.name
+    condition = f"if {tool_name} deploys {titles_of(keys)}"
+    return FIELD_MAY_STAY.finding(
+        f"the failure goes away {condition}" if fails else f"{condition}, {problem}",
+        keys,
+        place=release.locate_field(keys[0]),
+        evidence=[f"This result assumes {expected_name}. The live object shows both, and they keep different fields."],
+        next_step="Pass the chart or the output of kschedctl render, or remove the old tool's labels and annotations "
+        "from the live object",
     )
 
 

@@ -7,7 +7,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from kschedctl.sources.applied.field_managers import ownership_of
+from kschedctl.products.appliers import HELM_CLI
+from kschedctl.sources.applied.field_managers import tool_fields
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.findings import BASE
@@ -158,7 +159,7 @@ def test_client_side_apply_fails_on_a_change_between_repeated_variables(old_mode
 def test_stored_ownership_has_neither_names_nor_values():
     live = web(managed("helm", "Apply", SET_ENV), env=[VARIABLE])
 
-    stored = msgspec.json.encode(ownership_of(live)).decode()
+    stored = msgspec.json.encode(tool_fields(live, HELM_CLI)).decode()
 
     assert re.fullmatch(r'{"manager":"helm","serverSide":true,"others":{"kubectl-set":{"\w{8}":"\w{4}"}}}', stored)
 

@@ -9,7 +9,8 @@ from kschedctl.control_plane.workloads.merge.stored_object import stored_object
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.operations.shared.inputs.manifests import read_manifests
-from kschedctl.sources.applied.field_managers import ownership_of
+from kschedctl.products.appliers import KUBECTL
+from kschedctl.sources.applied.field_managers import tool_fields
 from kschedctl.sources.manifests.charts import HelmRun, RenderedChart
 from tests.support import cli
 from tests.support import manifests as m
@@ -166,7 +167,7 @@ def test_client_side_apply_is_the_later_of_two_in_one_second():
     live = deployed(WEB, "server-side")
     live["metadata"]["managedFields"].append({"manager": "kubectl-client-side-apply", "operation": "Update"})
 
-    assert not ownership_of(live).server_side
+    assert not tool_fields(live, KUBECTL).server_side
 
 
 def test_replacing_sync_keeps_nothing():
