@@ -38,7 +38,9 @@ class _ChangedValue(Struct, frozen=True):
 
 def traced_template(checkout: Checkout, release: ChartRelease, files: Sequence[Path] = ()) -> list[Document]:
     """Render a release, and add to the checkout's `value_origins`. `files` hold the first of its values."""
-    documents = template(checkout.programs, release)
+    documents, inputs, reads_capabilities = template(checkout.programs, release)
+    if reads_capabilities:
+        checkout.versioned_inputs.append(inputs)
     if checkout.previous is None:
         return documents
     try:
@@ -122,7 +124,7 @@ def _values(text: str) -> Any:
 
 
 def _spec_fields(checkout: Checkout, release: ChartRelease) -> dict[tuple[Key, FieldPath], str]:
-    documents = in_namespace(template(checkout.programs, release), release.namespace)
+    documents = in_namespace(template(checkout.programs, release).documents, release.namespace)
     return {
         (key, path): str(value)
         for key, obj in {key_of(obj): obj for obj in objects_in(documents)}.items()

@@ -43,6 +43,7 @@ class RenderedApplication(Struct):
         build_options: The flags that Kustomize needs for its sources, for Argo CD.
         data_files: The JSON files in its directories that Argo CD can neither decode nor skip.
         dependency_urls: Where Argo CD downloads the dependencies of its charts.
+        versioned_inputs: A hash of the inputs of each of its charts that reads `.Capabilities`.
     """
 
     resource: Object = {}
@@ -59,6 +60,7 @@ class RenderedApplication(Struct):
     build_options: set[str] = field(default_factory=set)
     data_files: list[str] = []
     dependency_urls: list[str] = []
+    versioned_inputs: list[str] = []
 
     @property
     def name(self) -> str:
@@ -99,6 +101,7 @@ class Checkout:
         possible_url: The URL of another repository whose path also exists in this one.
         value_origins: For each object, the changed Helm values that set its fields.
         trace_errors: By Helm release, why those values could not be determined.
+        versioned_inputs: Those of the application that is being rendered.
     """
 
     def __init__(self, root: Path, programs: Programs, previous: Checkout | None = None) -> None:
@@ -117,6 +120,7 @@ class Checkout:
         self.possible_url = ""
         self.value_origins: dict[Key, list[ValueOrigin]] = defaultdict(list)
         self.trace_errors: dict[str, RenderError] = {}
+        self.versioned_inputs: list[str] = []
         self.owners: dict[Key, list[str]] = {}
         self.generated_secrets: set[tuple[str, str]] = set()
         self.acyclic_keys: set[Key] = set()

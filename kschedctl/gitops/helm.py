@@ -7,7 +7,7 @@ import re
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -88,8 +88,22 @@ def template_arguments(
     return [*arguments, f"--kube-version={kube_version}", *flags, *(f"--api-versions={api}" for api in apis)]
 
 
-def template(programs: Programs, release: ChartRelease) -> list[Document]:
-    """Return the objects of a release. As in the chart, they may lack a namespace."""
+class RenderedRelease(NamedTuple):
+    """The result of `helm template`.
+
+    Attributes:
+        documents: Its objects. As in the chart, they may lack a namespace.
+        inputs: A hash of the chart, its values and the options.
+        reads_capabilities: Whether another Kubernetes version may give other objects.
+    """
+
+    documents: list[Document]
+    inputs: str
+    reads_capabilities: bool
+
+
+def template(programs: Programs, release: ChartRelease) -> RenderedRelease:
+    """Render a release."""
     apis = (*stable_apis(), *programs.options.api_versions)
     arguments = template_arguments(release.name, release.namespace, programs.options.kube_version, apis, release.flags)
     directories = check_chart(release.root, release.chart, programs.excluded)
@@ -102,6 +116,8 @@ def template(programs: Programs, release: ChartRelease) -> list[Document]:
             root = programs.writable(root, root)  # a template can read every file below its chart
         chart = _with_dependencies(programs, root, release)
         chart = _with_defaults(programs, chart, release.defaults)
+        if _reads_capabilities(chart, release.values):
+            programs.capability_readers.add(key)
         chart = without_removed_versions(programs, chart)
         for text in release.values:
             path = programs.directory() / "values.yaml"
@@ -112,7 +128,14 @@ def template(programs: Programs, release: ChartRelease) -> list[Document]:
         except RenderError as error:
             error.detail = _without_values(error.detail, release)
             raise
-    return list(parse(programs.helm_outputs[key]))
+    return RenderedRelease(list(parse(programs.helm_outputs[key])), key, key in programs.capability_readers)
+
+
+def _reads_capabilities(chart: Path, values: Sequence[str]) -> bool:
+    """Search all that can become a manifest. With `tpl`, that includes values and other files."""
+    files = (path for path in chart.rglob("*") if path.is_file() and path.suffix != ".md" and path.name != "NOTES.txt")
+    is_in_values = any(".Capabilities" in text for text in values)
+    return is_in_values or any(_file_may_mention(path, [b".Capabilities"]) for path in files)
 
 
 def _without_values(output: str, release: ChartRelease) -> str:

@@ -9,7 +9,7 @@ from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Document, Key, application_name, dump, get, key_of, mark, objects_in
 from kschedctl.gitops.revision import RENDERERS
 from kschedctl.gitops.unrendered import reduced_resource
-from kschedctl.products.sync_errors import REASON, RENDERED, SYNC_ERROR
+from kschedctl.products.sync_errors import KUBE_VERSION, REASON, RENDERED, SYNC_ERROR
 from kschedctl.sources.credentials import mask_credentials
 from kschedctl.sources.manifests.rendered_output import RENDERED_SUFFIX
 from kschedctl.sources.manifests.value_origins import ValueOrigin
@@ -18,10 +18,20 @@ from kschedctl.sources.parsing.untyped_data import mapping_at
 
 def annotated_documents(checkout: Checkout) -> dict[str, list[Document]]:
     """Return the resource and the objects of each application."""
-    return {
-        name: [_annotated(checkout, obj) for obj in (application.resource, *application.documents) if obj]
-        for name, application in checkout.applications.items()
-    }
+    documents_by_name = {}
+    for name, application in checkout.applications.items():
+        documents = [_annotated(checkout, obj) for obj in (application.resource, *application.documents) if obj]
+        if application.versioned_inputs:
+            # A parent's copy of the resource has no version, since it is written even if this chart is unchanged.
+            _record_version(documents[:1] if application.resource else documents, checkout.options.kube_version)
+        documents_by_name[name] = documents
+    return documents_by_name
+
+
+def _record_version(documents: list[Document], kube_version: str) -> None:
+    for obj in objects_in(documents):
+        obj["metadata"] = dict(obj["metadata"])
+    mark(documents, "annotations", {KUBE_VERSION: kube_version}, overwrites=True)
 
 
 def reason_of(application: RenderedApplication) -> str:

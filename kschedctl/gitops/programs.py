@@ -23,12 +23,14 @@ class Programs:
 
     Attributes:
         helm_outputs: By a hash of the inputs. Equal inputs must give equal manifests, even with random passwords.
+        capability_readers: Those hashes whose chart reads `.Capabilities`.
         excluded: The directories to skip when listing a checkout.
     """
 
     def __init__(self, options: RenderOptions, scratch: Path) -> None:
         self.options = options
         self.helm_outputs: dict[str, str] = {}
+        self.capability_readers: set[str] = set()
         self.excluded = {*options.separate_directories(), scratch}
         self.clone = cache(self._clone)
         self.pull = cache(self._pull)

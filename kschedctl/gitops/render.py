@@ -187,7 +187,15 @@ def _write(
     after = annotated_documents(head)
     before = annotated_documents(base) if base else {}
     owners = {name for key in ambiguous_keys for name in head.owners[key]}
-    changed_names = [name for name in names if after.get(name) != before.get(name) or name in owners]
+    # An edit that has no effect on this Kubernetes version may have one on the cluster's.
+    versioned = {
+        name
+        for name, application in head.applications.items()
+        if base
+        and name in base.applications
+        and application.versioned_inputs != base.applications[name].versioned_inputs
+    }
+    changed_names = [name for name in names if after.get(name) != before.get(name) or name in owners | versioned]
 
     def keys_in(selected_names: Iterable[str]) -> set[Key]:
         return {key_of(obj) for name in selected_names for obj in objects_in(after.get(name, ()))}

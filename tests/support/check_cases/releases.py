@@ -49,6 +49,12 @@ CASES["not-rendered"] = {
     "rendered": CASES["sync-fails"]["rendered"],
 }
 
+RENDERED = annotated(APPLICATION, {"kschedctl.dev/rendered": "true", "kschedctl.dev/kube-version": "1.34.0"})
+CASES["render-version"] = {
+    "other minor version": (UNKNOWN, simulate([WEB, RENDERED], options="--kubernetes-version 1.36")),
+    "other patch": (NOTHING, simulate([WEB, RENDERED], options="--kubernetes-version 1.34.2")),
+}
+
 WAVE = "argocd.argoproj.io/sync-wave"
 
 

@@ -1,7 +1,8 @@
-"""A check for HelmReleases, Kustomizations and Applications whose manifests are not in the input."""
+"""Checks for HelmReleases, Kustomizations and Applications whose real manifests may not be in the input."""
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -17,7 +18,7 @@ from kschedctl.diagnosis.findings.subjects import AppliedObjects
 from kschedctl.diagnosis.findings.wording import title_of, titles_of
 from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.products.bundles import BundleKind, bundle_kind
-from kschedctl.products.sync_errors import NEXT_STEPS, REASON, RENDERED, SYNC_ERROR, RenderGap
+from kschedctl.products.sync_errors import KUBE_VERSION, NEXT_STEPS, REASON, RENDERED, SYNC_ERROR, RenderGap
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.files.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.parsing.provenance import SkippedObject
@@ -42,6 +43,14 @@ SYNC_FAILS = register(
     "Correct what the error names, and render the application again",
     is_about_contents=True,
     excuse=Excuse.SHARED,
+)
+RENDER_VERSION = register(
+    "render-version",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "A chart reads `.Capabilities`, and `kschedctl render` gave it another minor version than the cluster's.",
+    "a chart was rendered for another Kubernetes version",
+    "Pass the cluster's version to kschedctl render with --kube-version",
 )
 _RENDER_STEP: Final = "Render this application with its own tool, and add the output with -f"
 _GAP_WORDS: Final[Mapping[str, tuple[str, str]]] = {
@@ -82,6 +91,29 @@ def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
             commands=commands,
             place=first.skipped.place,
         )
+
+
+@runs_on(AppliedObjects)
+def charts_rendered_for_another_version(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Compare the versions that `kschedctl render` has recorded with the cluster's, if that is known."""
+    if not manifests.cluster.has_version:
+        return
+    release = manifests.release
+    annotations = [mapping_at(skipped.data, "metadata", "annotations") for skipped in release.skipped_objects]
+    annotations += (obj.metadata.annotations for obj in (release.raw_input.objects if release.raw_input else ()))
+    rendered_minors = {_minor_of(str(each[KUBE_VERSION])) for each in annotations if KUBE_VERSION in each}
+    version = manifests.cluster.scheduler.version
+    cluster_minor = _minor_of(version.asked or version.minor)
+    for minor in sorted(rendered_minors - {cluster_minor}):
+        yield RENDER_VERSION.finding(
+            f"a chart that reads .Capabilities was rendered for Kubernetes {minor}, not {cluster_minor}",
+            next_step=f"Run kschedctl render again with --kube-version {cluster_minor}.0",
+        )
+
+
+def _minor_of(version: str) -> str:
+    match = re.search(r"\d+\.\d+", version)
+    return match[0] if match else "unknown"
 
 
 def _render_step(bundle: _Bundle, *, is_only: bool) -> tuple[str, list[str]]:
