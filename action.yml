@@ -30,7 +30,7 @@ inputs:
       takes precedence.
     default: "false"
   max-age:
-    description: The oldest snapshot to accept. Empty accepts any.
+    description: The oldest snapshot to accept. Empty or `none` accepts any.
     default: 7d
   allow-caveats:
     description: Caveat ids that do not fail the gate, one per line.

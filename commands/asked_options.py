@@ -16,6 +16,7 @@ from kschedctl.errors import printable_path
 from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 
 from .cluster_source import selects_live_cluster
+from .durations import age_argument
 
 if TYPE_CHECKING:
     from typer._click import Context
@@ -38,7 +39,7 @@ _REPEATED_FLAGS: Final = frozenset(
         *("--platform", "--no-learn-mutations", "--tie-break", "--seed", "--sampling", "--orders"),
         *("--allow-extenders", "--extender-recording", "--autoscale", "--instance-types", "--node-groups"),
         *("--catalogue", "--survive", "--headroom", "--ignore-pending", "--keep", "--max-cost", "--trials"),
-        *("--except-pinned", "--max-utilization"),
+        *("--except-pinned", "--max-utilization", "--max-age"),
     }
 )
 """The options that can change an answer."""
@@ -127,6 +128,8 @@ def _given_options(context: Context, flag_order: Sequence[str]) -> Iterator[list
             continue
         if flag == "--strategic-patch":
             value = _without_secrets(value)
+        elif flag == "--max-age":
+            value = age_argument(value)
         flag = _SHORT_FLAGS.get(flag, flag)
         if isinstance(value, bool):
             yield [flag if value else parameter.secondary_opts[0]]

@@ -173,6 +173,7 @@ def gate_arguments(environment: Mapping[str, str], extra_arguments: Sequence[str
     return [
         *(["--recursive"] if values("GATE_MANIFESTS") else []),
         *(["--only-new"] if only_new == "true" else []),
+        *(["--max-age=none"] if "GATE_MAX_AGE" in environment and not values("GATE_MAX_AGE") else []),
         *(f"{option}={value}" for name, option in options.items() for value in values(name)),
         *shlex.split(environment.get("GATE_ARGS", "")),
         *extra_arguments,

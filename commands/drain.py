@@ -21,6 +21,7 @@ from .options import (
     Effects,
     Filename,
     Jobs,
+    MaxAge,
     Namespace,
     Recursive,
     ReportOptions,
@@ -109,6 +110,7 @@ def drain(
     timeline: Timeline = False,
     save_fix: SaveFix = None,
     jobs: Jobs = None,
+    max_age: MaxAge = None,
     ignore_daemonsets: Annotated[bool, typer.Option(help="If false, a DaemonSet pod blocks the drain.")] = True,
     delete_emptydir_data: Annotated[bool, typer.Option(help="If false, a pod with emptyDir blocks the drain.")] = True,
     dry_run: DryRun = True,
@@ -153,6 +155,8 @@ def drain(
             jobs=jobs,
             scope=QuestionScope(namespace, paths, (), changes.has_changes, is_cluster_wide=True, is_release=True),
         )
+        if max_age is not None:
+            loaded_cluster = loaded_cluster.with_max_age(max_age)
         request = DrainQuestion(
             nodes=node_targets,
             **changes.simulation(change_args, paths, namespace),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import os
-import re
 from typing import Final
 
 import typer
@@ -33,14 +32,20 @@ def parse_seconds(duration_text: str) -> float:
 
 
 def parse_age(duration_text: str) -> float:
-    """Like `parse_seconds`, but also accept days as kubectl prints them: `7d` or `1d12h`."""
-    days_match = re.fullmatch(r"([0-9]{1,6})d(.*)", duration_text)
+    """Convert the value of `--max-age` to seconds."""
+    from kschedctl.operations.shared.inputs.snapshot_age import parse_max_age
+
     try:
-        if days_match is None:
-            return parse_seconds(duration_text)
-        return int(days_match[1]) * 86_400 + parse_seconds(days_match[2] or "0")
-    except typer.BadParameter:
-        raise typer.BadParameter(f"expected a duration such as 7d or 36h, got {duration_text!r}") from None
+        return parse_max_age(duration_text)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
+
+
+def age_argument(seconds: float) -> str:
+    """Return the value of `--max-age` for a number of seconds."""
+    if seconds == math.inf:
+        return "none"
+    return f"{seconds / 86_400:.0f}d" if seconds % 86_400 == 0 else f"{seconds:.0f}s"
 
 
 def parse_timeout(duration_text: str) -> float:

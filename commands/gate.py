@@ -5,13 +5,12 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from kschedctl.errors import InputError, UsageError
+from kschedctl.errors import UsageError
 from kschedctl.parallel import Workers
 from kschedctl.parallel.forks import CAN_FORK
 from kschedctl.writers.formats import DisplayOptions, Format
@@ -21,7 +20,6 @@ from .asked_options import COMMAND_LINE_KEY
 from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions
 from .chart_options import ChartOptions, check_chart_inputs
-from .durations import parse_age
 from .messages import print_stderr
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
@@ -32,6 +30,7 @@ from .options import (
     Jobs,
     Kustomize,
     ManifestOptions,
+    MaxAge,
     Namespace,
     Recursive,
     ReportOptions,
@@ -45,12 +44,9 @@ from .survive_option import ExceptPinned, parse_survive
 if TYPE_CHECKING:
     from typer._click import Context
 
-    from kschedctl.observer import Observer
     from kschedctl.operations.cluster import Cluster
 
 WRITERS = REPORT_KINDS["Gate"].writers
-_MAX_CLOCK_SKEW_SECONDS: Final = 300
-_STALE_SECONDS: Final = 7 * 86_400
 _PLUGIN_FLAG: Final = "--helm"
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
@@ -141,15 +137,7 @@ def gate(
             "to all if there is no release; repeatable.",
         ),
     ] = None,
-    max_age: Annotated[
-        float | None,
-        typer.Option(
-            "--max-age",
-            parser=parse_age,
-            metavar="DURATION",
-            help="Reject a snapshot older than this, such as 7d.",
-        ),
-    ] = None,
+    max_age: MaxAge = None,
     output_file: Annotated[
         list[str] | None,
         typer.Option(
@@ -222,8 +210,7 @@ def gate(
             loaded_cluster = load_cluster(
                 cluster_options, scheduler, observer, allowed=report.allowed, jobs=jobs, scope=scope
             )
-            _check_age(loaded_cluster, max_age, observer)
-            return loaded_cluster
+            return loaded_cluster if max_age is None else loaded_cluster.with_max_age(max_age)
 
         gate_report = run_gate(
             files,
@@ -285,27 +272,6 @@ def _is_absent(directory: str) -> bool:
     from kschedctl.sources.loading.paths import is_empty_directory
 
     return not os.path.exists(directory) or is_empty_directory(directory)
-
-
-def _check_age(cluster: Cluster, max_age: float | None, observer: Observer) -> None:
-    """Warn about a stale snapshot, or enforce `--max-age`. Nothing else in a verdict depends on the clock."""
-    from kschedctl.reports.wording.sentences import format_duration
-
-    if cluster.live_context is not None and len(cluster.source) == 1:
-        return  # it was just read, and has the server's time
-    hint = "Take a new one with kschedctl snapshot take."
-    if cluster.taken_at is None:
-        if max_age is not None:
-            raise InputError("--max-age requires a snapshot that has a timestamp", place=cluster.place, hint=hint)
-        return
-    age = (datetime.now(UTC) - datetime.fromisoformat(cluster.taken_at)).total_seconds()
-    if -_MAX_CLOCK_SKEW_SECONDS <= age <= (_STALE_SECONDS if max_age is None else max_age):
-        return
-    age_text = f"the snapshot was taken {format_duration(int(abs(age)))} {'ago' if age > 0 else 'in the future'}"
-    hint = hint if age > 0 else "Check the clocks of this machine and of the one that took it."
-    if max_age is not None:
-        raise InputError(f"{age_text}, which --max-age does not allow", place=cluster.place, hint=hint)
-    observer.warning(f"{cluster.place}: {age_text}. {hint} To fail on a stale one, set --max-age.")
 
 
 def _parse_output_file(output_file_argument: str) -> tuple[Format, Path]:

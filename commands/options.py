@@ -19,7 +19,7 @@ from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.writers.formats import Format
 
-from .durations import parse_timeout
+from .durations import parse_age, parse_timeout
 
 _NAMESPACE: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 CLUSTER_VARIABLE: Final = "KSCHEDCTL_CLUSTER"
@@ -274,6 +274,17 @@ class ManifestOptions(Struct, frozen=True):
 
 _AUTOSCALER_HEADING = "Node autoscaler options"
 
+
+MaxAge = Annotated[
+    float | None,
+    typer.Option(
+        "--max-age",
+        parser=parse_age,
+        metavar="DURATION",
+        help="Reject a snapshot older than this, such as 3d; none accepts any. By default, a pass is uncertain after "
+        "7d, or after KSCHEDCTL_MAX_AGE.",
+    ),
+]
 
 Jobs = Annotated[
     int | None,

@@ -24,6 +24,7 @@ from .options import (
     IgnorePending,
     Jobs,
     ManifestOptions,
+    MaxAge,
     ReportOptions,
     SchedulerOptions,
     output_formats,
@@ -124,6 +125,7 @@ class ShrinkOptions(Struct, frozen=True):
         list[str] | None,
         typer.Option("--keep", metavar="NODE|SELECTOR", help="Nodes that --shrink must keep; repeatable."),
     ] = None
+    max_age: MaxAge = None
 
 
 @app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
@@ -186,6 +188,8 @@ def plan(
             allowed=report.allowed,
             jobs=jobs,
         )
+        if shrink_options.max_age is not None:
+            loaded_cluster = loaded_cluster.with_max_age(shrink_options.max_age)
         loaded_cluster = release.rendered_for(loaded_cluster, candidates.namespace)
         shared_args: _SharedRequestArgs = {
             **changes.simulation(change_args, release.paths, candidates.namespace),
@@ -238,5 +242,7 @@ def _check_options(prices: PriceOptions, shrink_options: ShrinkOptions, schedule
         raise UsageError("--max-cost cannot be combined with --shrink")
     if not shrink_options.shrink and shrink_options.keep:
         raise UsageError("--keep requires --shrink")
+    if not shrink_options.shrink and shrink_options.max_age is not None:
+        raise UsageError("--max-age requires --shrink")
     if prices.max_cost is not None and not (prices.catalogue or scheduler.instance_types):
         raise UsageError("--max-cost requires prices", hint="Pass --catalogue FILE or --instance-types FILE.")

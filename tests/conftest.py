@@ -60,6 +60,8 @@ def pytest_configure(config):
     gc.set_threshold(100_000, 10, 100)
     # A failed search for fixes fails a test that runs the program in a subprocess, too.
     os.environ["PYTHONWARNINGS"] = "error:internal error"
+    # Recorded snapshots grow old, and no test may depend on the clock.
+    os.environ["KSCHEDCTL_MAX_AGE"] = "none"
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 

@@ -12,6 +12,7 @@ An unschedulable pod is a result; `kschedctl.errors.KschedError` means that no r
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, BinaryIO
@@ -132,6 +133,7 @@ class Cluster(Struct, frozen=True, dict=True):
         is_handwritten: Whether the input shows no trace of a real cluster.
         documents: The objects as they are written, if it `is_handwritten`.
         samples: What the pods of the input use, according to the metrics API.
+        max_age: The age in seconds above which its snapshot is rejected; see `with_max_age`. None if not set.
     """
 
     objects: Sequence[TopLevel]
@@ -175,6 +177,7 @@ class Cluster(Struct, frozen=True, dict=True):
     is_handwritten: bool = False
     documents: Mapping[WorkloadKey, ManifestDocument] = {}
     samples: UsageSamples = NO_SAMPLES
+    max_age: float | None = None
 
     @classmethod
     def load(
@@ -564,6 +567,22 @@ class Cluster(Struct, frozen=True, dict=True):
             cluster_copy.__dict__["session"] = self.session.with_admission_inputs(cluster_copy.admission_inputs)
         return cluster_copy
 
+    def with_max_age(self, seconds: float | None) -> Cluster:
+        """Return a copy for which `gate`, `drain` and `consolidate` reject an older snapshot, as with `--max-age`.
+
+        None accepts any age. Without this call, a snapshot older than seven days, or than `KSCHEDCTL_MAX_AGE`, makes
+        a pass uncertain.
+        """
+        cluster_copy = replace(self, max_age=math.inf if seconds is None else seconds)
+        vars(cluster_copy).update(vars(self))
+        return cluster_copy
+
+    def with_finding(self, finding: Finding) -> Cluster:
+        """Return a copy whose reports also have a finding about the input. It shares this cluster's session."""
+        cluster_copy = replace(self, change_caveats=(*self.change_caveats, caveat_of(finding)))
+        vars(cluster_copy)["session"] = self.session
+        return cluster_copy
+
     @cached_property
     def input(self) -> ClusterInput:
         """What the checks know about the cluster."""
@@ -614,10 +633,17 @@ class Cluster(Struct, frozen=True, dict=True):
             kubeconfig=self.kubeconfig,
             kubeconfig_files=list(self.kubeconfig_files),
             snapshot_contexts=sorted(filter(None, contexts)),
+            command_context=self._snapshot_context,
             redacted=any(header.redacted for header in self.headers),
             arguments=self.arguments,
         )
         return self.checked(summary, self.input)
+
+    @property
+    def _snapshot_context(self) -> str | None:
+        """The context of the snapshots, if they agree on it and no live cluster was read. Redaction removes it."""
+        contexts = {header.origin.context for header in self.headers} - {""}
+        return contexts.pop() if len(contexts) == 1 and self.live_context is None else None
 
     @cached_property
     def records(self) -> Records:

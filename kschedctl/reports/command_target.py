@@ -1,4 +1,4 @@
-"""Point the commands of a report at the live cluster that it is about, in the same way for every format.
+"""Point the commands of a report at the cluster that it is about, in the same way for every format.
 
 Causes, findings and fixes build their commands without a cluster, and keep them apart from their sentences, in fields
 named `commands`. Only this module adds the context and the kubeconfig.
@@ -42,22 +42,33 @@ def command_prefix(cluster: ClusterSummary) -> str:
 
 
 def with_context(command: str, cluster: ClusterSummary | None) -> str:
-    """Point each kubectl of a command line at a live cluster. Without one, remove the options that would do so."""
-    kubectl = command_prefix(cluster) + shlex.join(["kubectl", *cluster.live_options]) if cluster else "kubectl"
-    return _KUBECTL.sub(lambda match: f"{kubectl} " if match["kubectl"] else match[0], command)
+    """Point each kubectl of a command line at a cluster, unless it names one. Without a cluster, remove such names."""
+    if cluster is None:
+        return _KUBECTL.sub(lambda match: "kubectl " if match["kubectl"] else match[0], command)
+    kubectl = command_prefix(cluster) + shlex.join(["kubectl", *cluster.kubectl_options])
+    return _KUBECTL.sub(lambda match: f"{kubectl} " if match["kubectl"] == "kubectl " else match[0], command)
 
 
 def live_cluster(report: object) -> ClusterSummary | None:
-    """Return the live cluster that a report is about, if any. One run reads at most one."""
+    """Return the first cluster of a report that kubectl can be pointed at, if any."""
     clusters = report.all_clusters() if isinstance(report, Report) else ()
-    return next((cluster for cluster in clusters if cluster.live_options), None)
+    return next((cluster for cluster in clusters if cluster.kubectl_options), None)
 
 
 def addressed(part: _Part, cluster: ClusterSummary | None) -> _Part:
-    """Return a report or a diagnostic whose commands go to a cluster, if that was read live."""
-    if cluster is None or not cluster.live_options:
+    """Return a report or a diagnostic whose commands go to a cluster, if its context is known."""
+    if cluster is None or not cluster.kubectl_options:
         return part
+    clusters = part.all_clusters() if isinstance(part, Report) else ()
+    if any(other.kubectl_options != clusters[0].kubectl_options for other in clusters):
+        return cast(_Part, _with_addressed_scenarios(part))
     return cast(_Part, _rewritten(part, lambda command: with_context(command, cluster), lambda _: {}))
+
+
+def _with_addressed_scenarios(gate: Any) -> Any:
+    """Point each scenario of a gate at its own cluster. What they share names none, rather than a wrong one."""
+    scenarios = [addressed(each, each.simulation and each.simulation.cluster) for each in gate.scenarios]
+    return replace(gate, scenarios=scenarios)
 
 
 def for_other_readers(part: _Part) -> _Part:

@@ -426,6 +426,9 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     ] = None
     kubeconfig: Annotated[str | None, doc("The --kubeconfig with which a live cluster was read, if any.")] = None
     snapshot_contexts: Annotated[list[str], doc("The kubeconfig contexts in which the snapshots were taken.")] = []
+    command_context: Annotated[
+        str | None, doc("The context of a snapshot that the kubectl commands name. Null for a live cluster.")
+    ] = None
     redacted: Annotated[bool, doc("Whether the names are pseudonyms, which no cluster knows.")] = False
     kubeconfig_files: Annotated[
         list[str], doc("The files of KUBECONFIG with which a live cluster was read. Empty for the default file.")
@@ -439,8 +442,13 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
         return [word for flag, value in options.items() if value for word in (flag, value)]
 
     @property
+    def kubectl_options(self) -> list[str]:
+        """The options with which kubectl reaches the cluster that was read, live or into a snapshot."""
+        return ["--context", self.command_context] if self.command_context else self.live_options
+
+    @property
     def title(self) -> str:
-        """The sources, with what a reader must know about a snapshot before pasting a command."""
+        """The sources, with the cluster that a snapshot is of."""
         sources = ", ".join(self.source)
         if self.redacted:
             return f"{sources} (names are redacted)"

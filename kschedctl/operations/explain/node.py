@@ -55,7 +55,8 @@ def list_nodes(cluster: Cluster) -> NodeOverview:
 
 
 def _explain(cluster: Cluster, node: Node) -> NodeExplanation:
-    drain_report = drain(cluster, DrainQuestion(nodes=[node.name]))
+    # An explanation is often about the past, so the age of a snapshot does not count.
+    drain_report = drain(cluster.with_max_age(None), DrainQuestion(nodes=[node.name]))
     report = node_explanation(node, cluster.session.cluster, cluster.records, cluster.summary, drain_report)
     stuck_pods = {
         pod.full_name: shortfall.reason.wording.reason

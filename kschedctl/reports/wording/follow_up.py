@@ -18,6 +18,7 @@ _COMMANDS_BY_FLAG: Final = {
     "--survive": ("plan", "gate"),
     "--except-pinned": ("plan", "gate"),
     "--max-utilization": ("gate",),
+    "--max-age": ("gate", "drain", "plan"),
     "--max-cost": ("plan",),
     "--trials": ("plan",),
     "--headroom": ("plan", "capacity"),
@@ -48,7 +49,8 @@ def follow_up_command(
     options = [["-f", file] for file in manifests] if cluster.arguments is None else cluster.arguments
     options = list(_accepted_by(words[0], options))
     if "--shrink" not in words:
-        options = [option for option in options if option[0] != "--keep"]
+        shrink_flags = ("--keep", "--max-age") if words[0] == "plan" else ("--keep",)
+        options = [option for option in options if option[0] not in shrink_flags]
     if is_about_input:
         options = [option for option in options if option[0] not in _MANIFEST_FLAGS | _CHANGE_FLAGS]
     if "--replace-pool" in words and (reopened := _with_open_pool(options, words[-1])) is not None:

@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from commands import inputs
-from commands.durations import parse_age
 from commands.output import StderrObserver
 from tests.support import manifests as m
 from tests.support.cases import web
@@ -137,7 +136,3 @@ def test_long_searches_report_progress(run, monkeypatch, line, expectations, tas
     Path("gate.json").write_text(json.dumps(scenario(expectations)))
     run(*line.split(), "-c", "c.json", "--no-fixes", "--orders", "1", "-q")
     assert tasks <= reported
-
-
-def test_age_may_have_days():
-    assert [parse_age(text) for text in ("0", "2d", "1d1s")] == [0, 172_800, 86_401]

@@ -1,5 +1,6 @@
 """Every printed command names the cluster that was read. Formats for CI name only its context."""
 
+import json
 import os
 import re
 from pathlib import Path
@@ -50,6 +51,46 @@ def test_formats_for_ci_have_only_the_context(question, kubeconfig):
 def test_screen_of_a_snapshot_says_where_its_names_are_from(kubeconfig, options, shown):
     cli.run("snapshot", "take", "--kubeconfig", str(kubeconfig), "-o", "prod.json", *options)
     assert shown in cli.run("simulate", "-c", "prod.json", "--no-fixes", exit_codes=cli.ANY_VERDICT).text
+
+
+def write_snapshot(name, context):
+    header = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "origin": {"context": context}}
+    namespace = m.manifest("v1", "Namespace", "default")
+    Path(name).write_text(json.dumps(header | {"items": [m.node("a1"), namespace]}))
+    return write_list("release.json", [m.workload("Deployment", "web", m.pod_spec(1), "orchard")])
+
+
+@pytest.mark.parametrize("command", ["explain", "simulate", "gate"])
+@pytest.mark.parametrize("output", ["table", "json", "markdown"])
+def test_command_from_a_snapshot_has_its_context(command, output):
+    release = write_snapshot("prod.json", "prod;x")
+    result = cli.run(command, "-f", release, "-c", "prod.json", "-o", output)
+    assert options_of_commands(result.stdout) == {"--context 'prod;x' "}
+
+
+def test_command_from_a_redacted_snapshot_has_no_context():
+    release = write_snapshot("prod.json", "prod")
+    cli.run("snapshot", "convert", "prod.json", "--redact", "names", "-o", "shared.json")
+    assert options_of_commands(cli.run("gate", "-f", release, "-c", "shared.json").stdout) == {""}
+
+
+def test_stored_commands_stay_as_they_are():
+    release = write_snapshot("prod.json", "prod")
+    text = cli.run("gate", "-f", release, "-c", "prod.json", "-o", "json").stdout
+    Path("old.json").write_text(re.sub(r'--context prod |"commandContext": "prod",', "", text))
+    for output in ("table", "json"):
+        assert options_of_commands(cli.run("view", "old.json", "-o", output).stdout) == {""}
+
+
+def test_scenarios_do_not_name_each_others_clusters():
+    for context in ("east", "west"):
+        release = write_snapshot(f"{context}.json", context)
+        spec = {"cluster": f"{context}.json", "manifests": [release], "expectations": {"schedulable": True}}
+        scenario = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Scenario", "metadata": {"name": context}}
+        Path(f"in-{context}.json").write_text(json.dumps(scenario | spec))
+    report = cli.run("gate", "in-east.json", "in-west.json", "-o", "json").report
+    options = [options_of_commands(json.dumps(scenario)) for scenario in report["scenarios"]]
+    assert options == [{"--context east "}, {"--context west "}]
 
 
 def test_quoted_text_is_neither_a_command_nor_an_option():

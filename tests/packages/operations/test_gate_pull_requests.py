@@ -3,7 +3,6 @@
 import json
 import re
 import subprocess
-from datetime import datetime
 from pathlib import Path
 
 import jsonschema
@@ -342,36 +341,6 @@ def test_kustomize_findings_point_at_the_file_that_sets_the_field(run, in_tmp_pa
     done = run("gate", "-c", "cluster.json", *flags, "-o", "github")
 
     assert annotated_locations(done) == [("prod/size.yaml", line_with("prod/size.yaml", "cpu"))]
-
-
-@pytest.mark.parametrize(
-    ("taken_at", "flags", "code", "warns"),
-    [
-        ("2020-01-01T00:00:00Z", (), 0, True),
-        ("2020-01-01T00:00:00Z", ("--max-age", "7d"), 2, False),
-        ("2020-01-01T00:00:00Z", ("--max-age", "36500d12h"), 0, False),
-        ("2999-01-01T00:00:00Z", (), 0, True),
-        ("2999-01-01T00:00:00Z", ("--max-age", "7d"), 2, False),
-        ("2030-01-01T00:02:00Z", ("--max-age", "7d"), 0, False),
-        ("2030-01-01T01:00:00Z", ("--max-age", "7d"), 2, False),
-        (None, (), 0, False),
-        (None, ("--max-age", "7d"), 2, False),
-    ],
-)
-def test_stale_snapshot_warns_or_fails(run, in_tmp_path, monkeypatch, taken_at, flags, code, warns):
-    class FixedClock(datetime):
-        @classmethod
-        def now(cls, tz=None):
-            return cls(2030, 1, 1, tzinfo=tz)
-
-    monkeypatch.setattr("commands.gate.datetime", FixedClock)
-    deploy([])
-    run("snapshot", "convert", "cluster.json", "-o", "prod.json")
-    snapshot = json.loads(Path("prod.json").read_text())
-    Path("prod.json").write_text(json.dumps(snapshot | ({"takenAt": taken_at} if taken_at else {}), indent=1))
-    done = run("gate", "-c", "prod.json", "-f", write("head.yaml", [app("web")]), *flags)
-
-    assert (done.code, "warning" in done.err) == (code, warns)
 
 
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])

@@ -12,6 +12,7 @@ from tests.support.check_cases import (
     records,
     releases,
     served_kinds,
+    snapshot_age,
     starts,
     usage,
 )
@@ -28,6 +29,7 @@ CASES = (
     | records.CASES
     | releases.CASES
     | served_kinds.CASES
+    | snapshot_age.CASES
     | starts.CASES
     | usage.CASES
 )

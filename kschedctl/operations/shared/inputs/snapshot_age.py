@@ -1,0 +1,88 @@
+"""Keep an old snapshot from approving an action. Nothing else in a verdict depends on the clock."""
+
+from __future__ import annotations
+
+import math
+import os
+import re
+from datetime import UTC, datetime
+from typing import Final
+
+from kschedctl.control_plane.scheduler.framework.configuration.duration import parse_duration
+from kschedctl.diagnosis.findings.checks.snapshot_age import SNAPSHOT_OLD
+from kschedctl.errors import InputError, UsageError
+from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.wording.sentences import format_duration
+
+MAX_AGE_VARIABLE: Final = "KSCHEDCTL_MAX_AGE"
+_DEFAULT_MAX_AGE: Final = "7d"
+_MAX_CLOCK_SKEW_SECONDS: Final = 300
+_CLOCK_HINT: Final = "Check the clocks of this machine and of the one that took it"
+
+
+def parse_max_age(text: str) -> float:
+    """Convert a duration such as `90`, `36h` or `1d12h` to seconds. `none` is infinite.
+
+    Raises:
+        ValueError: The text is none of these.
+    """
+    if text == "none":
+        return math.inf
+    days_match = re.fullmatch(r"([0-9]{1,6})d(.*)", text)
+    days, rest = (int(days_match[1]), days_match[2] or "0") if days_match else (0, text)
+    try:
+        seconds = float(rest) if re.fullmatch(r"[0-9.]+", rest) else parse_duration(rest) / 1e9
+    except ValueError:
+        seconds = -1
+    if seconds < 0:
+        raise ValueError(f"expected a duration such as 7d or 36h, or none, got {text!r}")
+    return days * 86_400 + seconds
+
+
+def with_checked_age(cluster: Cluster) -> Cluster:
+    """Enforce a cluster's `max_age`. Without one, add a doubt if its snapshot is older than the default limit.
+
+    Raises:
+        InputError: The snapshot exceeds `max_age`, or has no timestamp to compare with it.
+        UsageError: `KSCHEDCTL_MAX_AGE` is invalid.
+    """
+    was_just_read = cluster.live_context is not None and len(cluster.source) == 1  # it has the server's time
+    if was_just_read or cluster.max_age == math.inf:
+        return cluster
+    if cluster.max_age is not None:
+        _require_age(cluster, cluster.max_age)
+        return cluster
+    limit = os.environ.get(MAX_AGE_VARIABLE) or _DEFAULT_MAX_AGE
+    try:
+        max_age = parse_max_age(limit)
+    except ValueError as error:
+        raise UsageError(f"{MAX_AGE_VARIABLE}: {error}") from None
+    if cluster.taken_at is None:
+        return cluster
+    # The message has the limit and not the age, so that it is the same on every run.
+    age = _age_of(cluster.taken_at)
+    if age > max_age:
+        return cluster.with_finding(SNAPSHOT_OLD.finding(f"the snapshot is over {limit} old"))
+    if -age > max(max_age, _MAX_CLOCK_SKEW_SECONDS):  # it would stay new for however long its job is broken
+        message = f"the snapshot is dated over {limit} ahead, so its age is unknown"
+        return cluster.with_finding(SNAPSHOT_OLD.finding(message, next_step=_CLOCK_HINT))
+    return cluster
+
+
+def _require_age(cluster: Cluster, max_age: float) -> None:
+    hint = "Take a new one with kschedctl snapshot take."
+    if cluster.taken_at is None:
+        raise InputError("--max-age requires a snapshot that has a timestamp", place=cluster.place, hint=hint)
+    age = _age_of(cluster.taken_at)
+    if -_MAX_CLOCK_SKEW_SECONDS <= age <= max_age:
+        return
+    when = f"{format_duration(int(abs(age)))} {'ago' if age > 0 else 'in the future'}"
+    raise InputError(
+        f"the snapshot was taken {when}, which --max-age does not allow",
+        place=cluster.place,
+        hint=hint if age > 0 else f"{_CLOCK_HINT}.",
+    )
+
+
+def _age_of(taken_at: str) -> float:
+    return (datetime.now(UTC) - datetime.fromisoformat(taken_at)).total_seconds()
