@@ -385,7 +385,8 @@ CHECK_AND_GATE = [
     Effect("--interval 1m", received("interval"), 900, 60, "--listen 9464"),
     unblocks("--base huge.json", "-f huge.json"),
     unblocks("--base-kustomize overlay", "-f huge.json"),
-    refuses("--max-age 1s", "-c old-snapshot.json --max-age 36500d"),
+    refuses("--max-age 1s", "-c old-snapshot.json --max-age none"),
+    refuses("--max-age 1s", "-c old-snapshot.json --max-age none", only="plan", question="--shrink"),
 ]
 PRICED = "-c full.json --catalogue types.json"
 CAPACITY_AND_PLAN = [

@@ -85,7 +85,7 @@ def test_stored_commands_stay_as_they_are():
 def test_scenarios_do_not_name_each_others_clusters():
     for context in ("east", "west"):
         release = write_snapshot(f"{context}.json", context)
-        spec = {"cluster": f"{context}.json", "manifests": [release], "expectations": {"schedulable": True}}
+        spec = {"cluster": f"{context}.json", "manifests": [release], "expectations": {"schedulable": "manifests"}}
         scenario = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Scenario", "metadata": {"name": context}}
         Path(f"in-{context}.json").write_text(json.dumps(scenario | spec))
     report = cli.run("gate", "in-east.json", "in-west.json", "-o", "json").report
