@@ -226,7 +226,9 @@ _RELEASES = {
     "replicas-not-applied": ask("simulate --scale shop/rs/web-5d4f=0", cluster=LIVE),
     "rollout-may-be-stuck": template_without_digest(),
     "unknown-fields": ask("simulate", [web(nodeSelectors={"pool": "general"})]),
-    "unscheduled-not-counted": ask("gate scenario.json", [web(1, 9000)], scenario=scenario({"drainable": "a1"})),
+    "unscheduled-not-counted": ask(
+        "gate scenario.json", [web(1, 9000)], scenario=scenario({"drainable": "a1", "schedulable": False})
+    ),
 }
 _SCHEDULERS = {
     "extenders-not-called": configured(extenders=[{"urlPrefix": "http://gpu-share.invalid", "filterVerb": "filter"}]),

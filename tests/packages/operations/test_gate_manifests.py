@@ -69,9 +69,9 @@ def scenario(tmp_path, monkeypatch):
 
 
 def findings_of(done):
-    """Return the message, line and template of each finding of the only expectation."""
+    """Return the message, line and template of each finding of the only failed expectation."""
     (item,) = json.loads(done.out)["scenarios"]
-    (expectation,) = item["expectations"]
+    (expectation,) = (expectation for expectation in item["expectations"] if not expectation["passed"])
     return [(f["message"], f["source"]["line"], f["source"]["template"]) for f in expectation["findings"]]
 
 
@@ -158,7 +158,9 @@ def test_all_scenarios_share_manifests_from_stdin(run, scenario):
 def test_scenario_manifests_take_precedence_over_filename_flag(run, scenario):
     release = RENDERED.replace("v1beta0", "v1")
 
-    assert run("gate", scenario({"schedulable": "all"}, release), "-f", "nothing.yaml").code == 0
+    done = run("gate", scenario({"noUnread": False}, release), "-f", "nothing.yaml", "-o", "json")
+
+    assert json.loads(done.out)["scenarios"][0]["passed"]
 
 
 def test_stdin_cannot_be_used_for_two_inputs(run, scenario):

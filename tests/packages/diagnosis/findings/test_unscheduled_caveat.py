@@ -27,7 +27,7 @@ TOO_LARGE = deployment(2, cpu="5")
     ],
 )
 def test_gate_that_passes_despite_unscheduled_pods_has_a_caveat(ask, expectations, existing, release, expected):
-    gate = scenario(expectations, manifests=["m.json"])
+    gate = scenario({"schedulable": False} | expectations, manifests=["m.json"])
     _, report = ask("gate s.json -c c.json", s=gate, c=[*nodes(), *existing], m=release)
     assert ("unscheduled-not-counted" in caveats(report["scenarios"][0]["simulation"])) is expected
     assert (
