@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Annotated, Any, TypedDict
+from typing import TYPE_CHECKING, Annotated, Any, TypedDict, TypeVar
 
 import typer
 from msgspec import Struct
@@ -16,8 +16,8 @@ from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 from .option_order import interleave_values
 
 if TYPE_CHECKING:
-    from kschedctl.control_plane.workloads.manifest_set import ManifestSet
     from kschedctl.operations.cluster import Cluster
+    from kschedctl.operations.explain.selection import PodSelection
     from kschedctl.whatif.changes.change_context import ChangeContext
     from kschedctl.whatif.changes.changes import Change
 
@@ -175,6 +175,9 @@ def _change_kind(field_name: str) -> str:
     return field_name.replace("_", "-")
 
 
+SelectionT = TypeVar("SelectionT", bound="PodSelection")
+
+
 class PreparedChanges(Struct, frozen=True, dict=True):
     """Unparsed changes for `explain` and `preempt`, as (kind, value) pairs."""
 
@@ -187,39 +190,24 @@ class PreparedChanges(Struct, frozen=True, dict=True):
         """Collect the changes in command-line order. `namespace` is for their references that have none."""
         return cls(options, options.ordered_values(flag_order), namespace)
 
-    def apply_to(self, cluster: Cluster, manifest_paths: Sequence[str] = (), namespace: str | None = None) -> Cluster:
-        """Return the cluster with the changes applied.
-
-        A change may name an object in `manifest_paths`, which are read again later with `namespace`.
+    def added_to(self, selection: SelectionT) -> SelectionT:
+        """Return a selection of pods with these changes.
 
         Raises:
-            UsageError: A value is malformed or names an object that does not exist.
+            UsageError: A value is malformed.
             InputError: A file that a change names is invalid.
         """
-        if self.options.rollout is not cluster.rollout:
-            cluster = replace(cluster, rollout=self.options.rollout)
+        selection = replace(selection, rollout=self.options.rollout)
         if not self.options.has_changes:
-            return cluster
-        from kschedctl.operations.shared.inputs.apply_changes import with_change_groups_applied
-        from kschedctl.whatif.manifests import load_manifests
+            return selection
+        (changes, texts), *later_changes = self.groups
+        return replace(selection, changes=changes, change_texts=texts, later_changes=later_changes)
 
-        groups = self.groups
-        release = load_manifests(manifest_paths, namespace=namespace, pod_templates=cluster.pod_templates)
-        return with_change_groups_applied(
-            cluster, groups, may_target_manifests=bool(manifest_paths), manifests=release.objects
-        )
+    def apply_to(self, cluster: Cluster) -> Cluster:
+        """Return the cluster with the changes applied. See `added_to` and `PodSelection.changed` for the errors."""
+        from kschedctl.operations.explain.selection import PodSelection  # the help imports this module too
 
-    def apply_after(self, release: ManifestSet, cluster: Cluster) -> Cluster:
-        """Like `apply_to`, but first apply the manifests other than pods and workloads, which are evaluated alone."""
-        from kschedctl.operations.shared.inputs.apply_changes import with_change_groups_applied
-
-        return with_change_groups_applied(
-            cluster,
-            self.groups,
-            may_target_manifests=bool(release.pods_and_workloads),
-            manifests=release.pods_and_workloads,
-            release=release,
-        )
+        return self.added_to(PodSelection()).changed(cluster)
 
     @cached_property
     def groups(self) -> list[tuple[Sequence[Change], Sequence[str]]]:

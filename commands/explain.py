@@ -31,8 +31,6 @@ from .save_fix import SaveFix, prepare_fix_file
 
 if TYPE_CHECKING:
     from kschedctl.operations.explain.node_details import NodeDetailSelection
-    from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
-    from kschedctl.reports.explain.model import Explanation
 
 
 WRITERS = REPORT_KINDS["Explanation"].writers
@@ -117,7 +115,7 @@ def explain(
         list[str] | None,
         typer.Argument(
             metavar="[FILE | POD | TYPE/NAME]...",
-            help="Pods, workloads or nodes, each evaluated separately. Names may start with NAMESPACE/. Defaults to "
+            help="Pods, workloads or nodes. Names may start with NAMESPACE/. Defaults to "
             "every workload that is short of pods.",
             show_default=False,
         ),
@@ -137,12 +135,10 @@ def explain(
     removing it. A node fails if it is unhealthy, or cordoned with pods that cannot be evicted. "nodes" lists all
     nodes and what they have free.
 
-    Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 uncertain or error. For a workload,
-    the code includes one more replica. For a manifest, it is about the first replica, and others that do not fit make
-    the result uncertain.
+    Exit codes: 0 all missing pods fit together, 1 a pod is unschedulable, blocked or could not be replaced,
+    2 uncertain or error. To ask whether one more replica fits, use capacity.
     """
-    from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS, default_limits_for
-    from kschedctl.operations.explain.api import explain_request
+    from kschedctl.operations.explain.api import ExplainQuestion, explain_selection
     from kschedctl.operations.scheduler import parse_version_pair
     from kschedctl.reports.explain.pending_overview import explain_headline
 
@@ -150,8 +146,8 @@ def explain(
     from .output import observer_for, writer_for
     from .pod_arguments import is_node_list, may_name_nodes, named_nodes, split_arguments, with_pod_type
     from .pod_results import print_pod_results
-    from .pod_selection import select_pods
-    from .progress import progress_observer
+    from .pod_selection import scope_of, with_arguments, with_inputs
+    from .progress import PausingProgress
     from .question_scope import QuestionScope
     from .timings import collect_timings
 
@@ -164,16 +160,22 @@ def explain(
     if versions is not None:
         if may_name_nodes(references, selector):
             raise UsageError(_ONLY_FOR_PODS, hint="For a pod in a namespace of that name, use NAMESPACE/pod/NAME.")
-        from .pod_selection import explain_with_versions
-        from .versions import print_version_comparison
+        from .versions import explain_with_versions, print_version_comparison
 
         version_results = explain_with_versions(
             pods or [], candidates, cluster, scheduler, versions, observer, prepared_changes, selector, report.allowed
         )
         return print_version_comparison(version_results, report)
     write_report = writer_for(WRITERS, report.output)
-    costs = fix_options.fix_costs()
     nodes = node_options.selected_nodes()
+    has_details = fix_options.suggest or nodes is not None
+    question = ExplainQuestion(
+        suggest=fix_options.suggest,
+        costs=fix_options.fix_costs(),
+        detail_nodes=nodes,
+        with_node_capacities=report.includes_node_details,
+        is_overview=report.output is Format.TABLE and not (report.quiet or has_details),
+    )
     with collect_timings(timing) as timings:
         loaded = None
         may_list_nodes = is_node_list(references) and not (paths or selector)
@@ -205,42 +207,30 @@ def explain(
                 if nodes or fix_options != FixOptions():
                     raise UsageError(_ONLY_FOR_PODS)
                 return print_node_results(prepared_changes.apply_to(loaded), node_names, selector, report, fix_file)
-        selection = select_pods(
-            pods or [],
-            candidates,
+        question = with_arguments(question, pods or [], candidates, selector)
+        loaded = loaded or load_cluster(
             cluster,
             scheduler,
             observer,
-            changes=prepared_changes,
+            other_paths=question.manifests,
             every_failure=True,
-            selector=selector,
             timings=timings,
-            with_shortfalls=True,
             allowed=report.allowed,
-            loaded=loaded,
+            scope=scope_of(question, candidates, prepared_changes),
         )
-        if selection.pending and selection.requests and report.output is Format.NAME and not report.quiet:
+        progress = PausingProgress(report, observer)
+        with progress.shown():
+            answer = explain_selection(loaded, with_inputs(question, prepared_changes), observer=progress)
+        selected = answer.selected
+        if selected.pending and selected.requests and report.output is Format.NAME and not report.quiet:
             print_stderr("-o name prints only each pod's node. simulate -o name also prints the pod.", "hint")
-        node_count = selection.requests[0].cluster.session.cluster.nodes.count if selection.requests else 0
-        search_limits = FULL_LIMITS if fix_options.suggest else default_limits_for(len(selection.requests), node_count)
-        has_details = fix_options.suggest or nodes is not None
-        searches = selection.shows_reports(report, has_details=has_details)
-        with_capacities = report.includes_node_details and not selection.pending
-
-        def explain_one(request: PodEvaluationRequest) -> Explanation:
-            # The display must be gone before a report is printed.
-            with progress_observer(report) as progress:
-                limits = search_limits if searches else None
-                return explain_request(
-                    request, limits, costs, nodes, with_node_capacities=with_capacities, observer=progress
-                )
-
         return print_pod_results(
-            selection,
-            selection.explain(explain_one),
+            selected,
+            progress.between(answer),
             write_report,
             explain_headline,
             report,
             has_details=has_details,
             fix_file=fix_file,
+            outlines=answer.outlines,
         )

@@ -6,9 +6,7 @@ from typing import Any
 from msgspec import json
 
 import kschedctl as api
-from kschedctl.diagnosis.advice.search_limits import default_limits_for
 from kschedctl.errors import UsageError
-from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.explain.node import list_nodes
 from kschedctl.reports.report_list import ReportList
 from kschedctl.sources.files.content import Input, RenderedManifests
@@ -19,7 +17,6 @@ from kschedctl.whatif.risks.effects import RiskEffect
 
 from .change_options import ChangeOptions, PreparedChanges
 from .pod_arguments import is_node_list, may_name_nodes, named_nodes, with_pod_type
-from .pod_selection import select_after_changes
 from .question_scope import QuestionScope
 
 
@@ -56,14 +53,16 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
         if node_names := named_nodes(names, paths):
             changed_cluster = PreparedChanges(changes, (), namespace).apply_to(cluster)
             return ReportList([api.explain_node(changed_cluster, name) for name in node_names])
-        pods = select_after_changes(
-            cluster, PreparedChanges(changes, (), namespace), paths, names, namespace, observer, with_shortfalls=True
+        question = api.ExplainQuestion(
+            manifests=paths, references=names, namespace=namespace, with_node_capacities=False
         )
-        if pods.hint:
-            observer.warning(pods.hint)
-        limits = default_limits_for(len(pods.requests), cluster.session.cluster.nodes.count)
-        reports = pods.explain(lambda pod: explain_request(pod, limits, with_node_capacities=False, observer=observer))
-        return ReportList(reports, pods.shared_fixes, pods.caveats)
+        answer = api.explain_selection(
+            cluster, PreparedChanges(changes, (), namespace).added_to(question), observer=observer
+        )
+        selected = answer.selected
+        if selected.hint:
+            observer.warning(selected.hint)
+        return ReportList(answer, selected.shared_fixes, selected.caveats)
     if tool == "check":
         selector = call.get("selector", "")
         fail_on = RiskEffect(call.get("failOn", RiskEffect.DOWN))

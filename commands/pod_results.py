@@ -9,13 +9,19 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.operations.explain.selection import SelectedPods
 from kschedctl.operations.shared.early_verdict import announce_verdict
 from kschedctl.operations.shared.inputs.pod_selection import (
     PodEvaluationRequest,
     overview_of,
 )
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
+from kschedctl.reports.explain.pending_overview import (
+    HeadlineBuilder,
+    no_pending_pods_document,
+    overview_document,
+    preempt_headline,
+)
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.document import ReportDocument
 from kschedctl.reports.masking import masked
@@ -30,13 +36,11 @@ from .errors import ExitCode
 from .one_screen import document_context, masking, one_screen
 from .options import ReportOptions
 from .output import ReportedAnswers, display_options, emit_chunks
-from .pod_selection import SelectedPods
 from .progress import progress_observer
 from .save_fix import FixFile, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.reports.explain.workload_overview import FixFinder
-    from kschedctl.reports.preempt.model import Preemption
 
 A = TypeVar("A", bound=Report)
 
@@ -62,19 +66,19 @@ def print_pod_results(
     *,
     has_details: bool = False,
     fix_file: FixFile | None = None,
-    outline: Callable[[PodEvaluationRequest], Preemption] | None = None,
+    outlines: Callable[[], list[A]],
 ) -> ExitCode:
     """Print the results and return the exit code.
 
     The default view is one screen, unless `has_details` says that an option asks for more. In other views, a list of
     several pending pods or stuck workloads starts with an overview. `fix_file` gets the first fix.
-    `outline` evaluates a pod for the overview of `preempt`.
+    `outlines` evaluates a list again for its overview.
     """
     named_reports = [] if selection.pending else list(pod_reports)
     outcome_recorder = _OutcomeRecorder(named_reports or pod_reports, ReportedAnswers(caveats=selection.caveats))
     display = display_options(report)
     shared_fixes = cache(selection.shared_fixes)
-    scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
+    scope = selection.scope
     report_list = ReportList(outcome_recorder, shared_fixes, selection.caveats, scope)
 
     def overview_fixes(workloads: Collection[NamedObject]) -> list[FixReport]:
@@ -106,8 +110,10 @@ def print_pod_results(
                 announce_verdict("no", observer)
             chunks = one_screen(write_report, reports, display, find_fixes)
     else:
-        overviews = _preemption_overviews(selection, outline, report, overview_fixes) if outline else []
-        overviews = overviews or _overviews(selection, named_reports, headline, report, overview_fixes)
+        overviews = (
+            _preemption_overviews(selection, outlines, report, overview_fixes) if headline is preempt_headline else []
+        )
+        overviews = overviews or _overviews(selection, named_reports, outlines, headline, report, overview_fixes)
         may_repeat = report.output is Format.TABLE and not report.quiet and len(named_reports) > 1
         chunks = write_report(_without_repeats(list(report_list)) if may_repeat else report_list, display, overviews)
     emit_chunks(chunks, report)
@@ -126,6 +132,7 @@ def _without_repeats(reports: Sequence[Any]) -> Sequence[Any]:
 def _overviews(
     selection: SelectedPods,
     named_reports: Sequence[Report],
+    outlines: Callable[[], list[Any]],
     headline: HeadlineBuilder,
     report: ReportOptions,
     find_fixes: FixFinder,
@@ -146,14 +153,14 @@ def _overviews(
         return []
     from kschedctl.reports.explain.several import overview_documents
 
-    listed = masked(stuck.outlines() if stuck else failures)
+    listed = masked(outlines() if stuck else failures)
     context = document_context(display_options(report))
     return overview_documents(listed, context, masking(find_fixes), is_page=report.output is Format.HTML)
 
 
 def _preemption_overviews(
     selection: SelectedPods,
-    outline: Callable[[PodEvaluationRequest], Preemption],
+    outlines: Callable[[], list[Any]],
     report: ReportOptions,
     find_fixes: FixFinder,
 ) -> list[ReportDocument]:
@@ -163,7 +170,7 @@ def _preemption_overviews(
         return []
     from kschedctl.reports.preempt.several import preemption_summary
 
-    listed = masked(list(map(outline, selection.requests)))
+    listed = masked(outlines())
     summary = preemption_summary(listed, document_context(display_options(report)), masking(find_fixes))
     has_table = summary.diagnostic is not None and summary.diagnostic.table is not None
     return [replace(summary, header_line="", changes=(), is_summary=True)] if has_table else []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Annotated
 
@@ -54,8 +55,7 @@ def preempt(
         list[str] | None,
         typer.Argument(
             metavar="[FILE | POD | TYPE/NAME]...",
-            help="Pods or workloads, each evaluated separately. Names may start with NAMESPACE/. Defaults to all "
-            "pending pods.",
+            help="Pods or workloads. Names may start with NAMESPACE/. Defaults to all pending pods.",
             show_default=False,
         ),
     ] = None,
@@ -69,56 +69,57 @@ def preempt(
 ) -> int:
     """Show which pods a pod would preempt, on which node, and what happens to them.
 
-    Select pods as for explain. A workload is evaluated with all its replicas, and the result is uncertain if only
-    some of them fit. The real cluster is never modified.
+    Select pods as for explain. A workload is evaluated with all its replicas, and fails if only some of them
+    fit. The real cluster is never modified.
 
     Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending or is blocked, 2 uncertain or error.
     """
     from msgspec.structs import replace
 
     from kschedctl.diagnosis.advice.search_limits import default_limits_for
+    from kschedctl.operations.explain.selection import PodSelection, select_for_preempt
     from kschedctl.operations.preempt.api import evaluate_preemption, preempt_together
     from kschedctl.reports.explain.pending_overview import preempt_headline
 
+    from .inputs import load_cluster
     from .output import observer_for, writer_for
     from .pod_results import print_pod_results
-    from .pod_selection import select_pods
+    from .pod_selection import scope_of, with_arguments, with_inputs
     from .progress import progress_observer
     from .timings import collect_timings
 
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     write_report = writer_for(WRITERS, report.output)
     with collect_timings(timing) as timings, ExitStack() as stack:
-        selected_pods = select_pods(
-            pods or [],
-            candidates,
+        observer = observer_for(report)
+        prepared_changes = PreparedChanges.from_options(changes, option_order(context), candidates.namespace)
+        selection = with_arguments(PodSelection(), pods or [], candidates, selector)
+        loaded = load_cluster(
             cluster,
             scheduler,
-            observer_for(report),
-            changes=PreparedChanges.from_options(changes, option_order(context), candidates.namespace),
-            selector=selector,
+            observer,
+            other_paths=selection.manifests,
             every_failure=True,
             timings=timings,
-            with_resizes=True,
-            with_victims=True,
             allowed=report.allowed,
+            scope=scope_of(selection, candidates, prepared_changes, with_victims=True),
         )
+        selected_pods = select_for_preempt(loaded, with_inputs(selection, prepared_changes), observer)
         if selected_pods.pending:
             from kschedctl.operations.preempt.replicas import with_pending_replicas
 
             selected_pods = replace(selected_pods, requests=with_pending_replicas(selected_pods.requests))
         with_free_capacity = (report.includes_node_details or not report.quiet) and not selected_pods.pending
         requests = selected_pods.requests
-        node_count = requests[0].cluster.session.cluster.nodes.count if requests else 0
-        searches = default_limits_for(len(requests), node_count) is not None
+        searches = default_limits_for(len(requests), selected_pods.node_count) is not None
 
         def evaluate_one(request: PodEvaluationRequest) -> Preemption:
             with progress_observer(report) as progress:
                 return evaluate_preemption(request, rooms=with_free_capacity, with_fixes=searches, observer=progress)
 
-        preemption_reports = selected_pods.evaluate(evaluate_one)
+        preemption_reports: Iterable[Preemption] = map(evaluate_one, [*requests, *selected_pods.resizes])
         if not selected_pods.pending:
-            preemption_reports = preempt_together(list(preemption_reports), requests)
+            preemption_reports = preempt_together(list(preemption_reports), requests, with_fixes=searches)
         if graph is not None:
             from kschedctl.reports.preempt.graph import record_preemption_graph
 
@@ -131,5 +132,5 @@ def preempt(
             preempt_headline,
             report,
             fix_file=fix_file,
-            outline=lambda request: evaluate_preemption(request, rooms=False).outline(),
+            outlines=lambda: [evaluate_preemption(request, rooms=False).outline() for request in requests],
         )

@@ -6,10 +6,10 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from kschedctl.observer import Observer
 from kschedctl.operations.shared.early_verdict import VERDICT_BY_PHASE
@@ -20,6 +20,8 @@ from .output import StderrObserver
 
 if TYPE_CHECKING:
     from rich.progress import Progress, TaskID
+
+T = TypeVar("T")
 
 _MAX_BARS: Final = 4
 _SECONDS_OF_SILENCE: Final = 30
@@ -55,6 +57,44 @@ def reading_progress(paths: Sequence[str], observer: Observer) -> Iterator[None]
 def _is_large_file(path: str) -> bool:
     ratio = _USUAL_GZIP_RATIO if path.endswith("gz") else 1
     return os.path.isfile(path) and os.path.getsize(path) * ratio >= _MIN_SLOW_BYTES
+
+
+class PausingProgress:
+    """An observer for results that are printed one at a time. Its display is gone before each is printed."""
+
+    def __init__(self, options: ReportOptions, messages: Observer) -> None:
+        self._options = options
+        self._messages = messages
+        self._display = messages
+
+    @contextmanager
+    def shown(self) -> Iterator[None]:
+        """Show the progress during a block."""
+        with progress_observer(self._options) as self._display:
+            yield
+        self._display = self._messages
+
+    def between(self, results: Iterable[T]) -> Iterator[T]:
+        """Show the progress while each result is computed."""
+        remaining = iter(results)
+        while True:
+            with self.shown():
+                result = next(remaining, None)
+            if result is None:
+                return
+            yield result
+
+    def progress(self, what: str, done: int, total: int | None) -> None:
+        """See `Observer.progress`."""
+        self._display.progress(what, done, total)
+
+    def warning(self, text: str) -> None:
+        """See `Observer.warning`."""
+        self._messages.warning(text)
+
+    def note(self, text: str) -> None:
+        """See `Observer.note`."""
+        self._messages.note(text)
 
 
 class _ProgressLines(StderrObserver):

@@ -1,8 +1,9 @@
-"""Output for `--kubernetes-version A,B`."""
+"""Answer for two versions, as with `--kubernetes-version A,B`."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from kschedctl.reports.versions.model import ExplanationVersions, SimulationVersions
 from kschedctl.writers.formats import Format
@@ -12,6 +13,12 @@ from .errors import ExitCode
 from .one_screen import one_screen
 from .options import ReportOptions
 from .output import ReportedAnswers, display_options, emit_chunks, writer_for
+
+if TYPE_CHECKING:
+    from kschedctl.observer import Observer
+
+    from .change_options import PreparedChanges
+    from .options import ClusterOptions, ManifestOptions, SchedulerOptions
 
 WRITERS = REPORT_KINDS["ExplanationVersions"].writers
 
@@ -27,3 +34,35 @@ def print_version_comparison(
     else:
         emit_chunks(write_report(version_reports, display), report)
     return ReportedAnswers(version_reports).exit_code(report)
+
+
+def explain_with_versions(
+    arguments: Sequence[str],
+    manifest_options: ManifestOptions,
+    cluster: ClusterOptions,
+    scheduler: SchedulerOptions,
+    versions: tuple[str, str],
+    observer: Observer,
+    changes: PreparedChanges,
+    selector: str | None = None,
+    allowed: Sequence[str] = (),
+) -> list[ExplanationVersions]:
+    """Load the cluster for each of two versions, and explain the selected pods in both."""
+    from kschedctl.operations.compare.selected_pods import explain_selection_in_versions  # `simulate` needs none
+    from kschedctl.operations.explain.selection import PodSelection
+
+    from .inputs import load_clusters
+    from .pod_selection import scope_of, with_arguments, with_inputs
+
+    selection = with_arguments(PodSelection(), arguments, manifest_options, selector)
+    first, second = load_clusters(
+        cluster,
+        scheduler,
+        observer,
+        versions,
+        other_paths=selection.manifests,
+        every_failure=True,
+        allowed=allowed,
+        scope=scope_of(selection, manifest_options, changes),
+    )
+    return explain_selection_in_versions((first, second), with_inputs(selection, changes), observer)

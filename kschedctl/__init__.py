@@ -30,9 +30,16 @@ if TYPE_CHECKING:
     from kschedctl.operations.cluster import Cluster
     from kschedctl.operations.compare.api import ComparisonQuestion, compare
     from kschedctl.operations.drain.api import DrainQuestion, drain
-    from kschedctl.operations.explain.api import explain, explain_existing, explain_pending, explain_pod
+    from kschedctl.operations.explain.api import (
+        ExplainQuestion,
+        explain,
+        explain_existing,
+        explain_pending,
+        explain_pod,
+        explain_selection,
+        explain_stuck,
+    )
     from kschedctl.operations.explain.node import explain_node
-    from kschedctl.operations.explain.shortfalls import explain_stuck
     from kschedctl.operations.gate.api import gate
     from kschedctl.operations.plan.api import PlanQuestion, plan
     from kschedctl.operations.plan.shrink import ConsolidationQuestion, consolidate
@@ -86,6 +93,7 @@ __all__ = [
     "DrainQuestion",
     "EffectsModel",
     "EvictPod",
+    "ExplainQuestion",
     "FailDomain",
     "FailMode",
     "Grow",
@@ -130,6 +138,7 @@ __all__ = [
     "explain_node",
     "explain_pending",
     "explain_pod",
+    "explain_selection",
     "explain_stuck",
     "gate",
     "plan",
@@ -158,8 +167,15 @@ _EXPORTS: Final = {
     "operations.compare.api": ("ComparisonQuestion", "compare"),
     "operations.plan.shrink": ("ConsolidationQuestion", "consolidate"),
     "operations.drain.api": ("DrainQuestion", "drain"),
-    "operations.explain.shortfalls": ("explain_stuck",),
-    "operations.explain.api": ("explain", "explain_existing", "explain_pending", "explain_pod"),
+    "operations.explain.api": (
+        "ExplainQuestion",
+        "explain",
+        "explain_existing",
+        "explain_pending",
+        "explain_pod",
+        "explain_selection",
+        "explain_stuck",
+    ),
     "operations.explain.node": ("explain_node",),
     "operations.gate.api": ("gate",),
     "operations.plan.api": ("PlanQuestion", "plan"),

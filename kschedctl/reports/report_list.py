@@ -88,13 +88,7 @@ class ReportList:
             fix if self._blocked.keys() <= set(fix.helps) else beside_other_failures(fix, fix.proof)
             for fix in addressed(self._find_shared_fixes(), self._cluster)
         )
-        ordered = [*shared, *own]
-        if len(self._blocked) == 1 and any(
-            fix.is_complete and "new-node" not in fix.kinds for fix in self._own_fixes[:1]
-        ):
-            # That fix is enough for the workload's pending pods. Only its additional replica needs a new node.
-            ordered.sort(key=lambda fix: fix.kinds == ["new-node"])
-        return replace(summary, fixes=distinct_fixes(ordered))
+        return replace(summary, fixes=distinct_fixes([*shared, *own]))
 
 
 class MaskedList(ReportList):

@@ -10,6 +10,7 @@ import kschedctl as api
 from commands import mcp_tools
 from commands.mcp_results import tool_result
 from kschedctl.observer import SILENT
+from kschedctl.reports.report_list import ListSummary
 from tests.laws.answers import Answer, assert_same_answer, causes_in
 from tests.laws.changes import KINDS, as_entries
 from tests.laws.clusters import WEB
@@ -18,9 +19,17 @@ from tests.laws.questions import MCP_TOOLS, QUESTIONS, ask
 from tests.laws.transitions import TRANSITIONS
 from tests.laws.trial import law
 
+
+def explain(cluster, request):
+    answer = api.explain_selection(cluster, request)
+    return ListSummary(verdict=answer.verdict, findings=answer.findings, blocked=answer.blocked_workloads)
+
+
 OPTIONS = api.SchedulingOptions(orders=1, fixes=False, every_failure=True)
 RELEASE = {"manifests": ["release.json"], "ignore_pending": True}
 PYTHON_CALLS = {
+    "explain-name": (explain, api.ExplainQuestion(references=[WEB])),
+    "explain-file": (explain, api.ExplainQuestion(manifests=["new.json"])),
     "simulate": (api.simulate, api.SimulationQuestion(**RELEASE)),
     "drain": (api.drain, api.DrainQuestion(nodes=["n1"])),
     "upgrade": (api.drain, api.DrainQuestion(nodes=["pool=general"], upgrade=api.UpgradeSettings("0", "1"))),

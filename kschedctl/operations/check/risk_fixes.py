@@ -25,9 +25,9 @@ from kschedctl.objects.node import Node
 from kschedctl.operations.check.group_simulations import GroupSimulations
 from kschedctl.operations.check.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.explain.bound_pods import start_fixes
 from kschedctl.operations.explain.shortfalls import StuckWorkloads
+from kschedctl.operations.explain.single_pod import explain_request
 from kschedctl.operations.shared.diagnosis.risk_causes import Diagnoser
 from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all, fixes_for_pod
 from kschedctl.operations.shared.fixes.questions import definitions_of, fixes_among, fixes_from_trials, trial_question

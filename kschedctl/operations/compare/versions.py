@@ -11,7 +11,7 @@ from io import BytesIO
 
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain.api import explain_request
+from kschedctl.operations.explain.single_pod import explain_request
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest, requests_for_pending_pods
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.simulate.api import SimulationQuestion, simulate_with_report

@@ -33,7 +33,11 @@ def explain_from_record(request: PodEvaluationRequest, simulated: Explanation) -
     """Return the report that follows from a pod's record, or None if the `simulated` report knows at least as much."""
     cluster = request.cluster
     pod = request.pod.pod.source if isinstance(request.pod, PodRecord) else None
-    if pod is None or pod.spec.node_name or simulated.outcome not in ("Scheduled", "Unschedulable", "NoProfile"):
+    if (
+        pod is None
+        or pod.spec.node_name
+        or simulated.evaluated_outcome not in ("Scheduled", "Unschedulable", "NoProfile")
+    ):
         return None
     message = _current_message(cluster, pod)
     if message is None or _reproduces(simulated, message):
@@ -79,7 +83,7 @@ def _current_message(cluster: Cluster, pod: Pod) -> str | None:
 
 def _reproduces(simulated: Explanation, message: str) -> bool:
     """Return whether the simulation rejects the pod for the recorded reasons, of which it then has the details."""
-    if simulated.outcome == "NoProfile":
+    if simulated.evaluated_outcome == "NoProfile":
         return simulated.cause is not None
     if simulated.simulated_answer() != "no" or simulated.event is None:
         return False

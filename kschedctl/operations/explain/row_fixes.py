@@ -10,8 +10,8 @@ from kschedctl.diagnosis.advice.best_effort import best_effort
 from kschedctl.diagnosis.advice.search.proof import beside_other_failures
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.objects.reporting.report_object import NamedObject
-from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.explain.shortfalls import StuckWorkloads, fixes_for_selection
+from kschedctl.operations.explain.single_pod import explain_request
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.explain.subject import explain_answer
 from kschedctl.reports.fixes.model import FixReport

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -25,9 +25,9 @@ from kschedctl.objects.kueue import KueueWorkload, is_queued
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.reporting.wording import Wording, describe_command
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.explain.bound_pods import StartFixes, bound_pod_reports, with_first_advice_tested
 from kschedctl.operations.explain.progressing_rollouts import progressing_rollouts, without_ended_waits
+from kschedctl.operations.explain.single_pod import explain_request
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest, requests_for_pending_pods
 from kschedctl.reports.explain.build import ReportHeader, shortfall_explanation
 from kschedctl.reports.explain.model import Explanation, ShortfallReport
@@ -45,7 +45,7 @@ from kschedctl.reports.quota_increases import (
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.simulation.recorded.young_symptoms import are_recovering
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.whatif.aborted_rollouts import ROLLOUT_ABORTED, AbortedRollout, aborted_rollouts
+from kschedctl.whatif.aborted_rollouts import AbortedRollout, aborted_rollouts
 from kschedctl.whatif.missing_pods import Shortfall, lacks_ready_pods, ready_and_desired, unready_among
 from kschedctl.whatif.shortfalls import find_shortfalls, next_pod
 from kschedctl.whatif.unexplained_waits import unexplained_waits
@@ -57,44 +57,6 @@ if TYPE_CHECKING:
 
 _MAX_REPORTS = 3
 _MAX_REFUSAL_SEARCHES = 5
-
-
-def explain_stuck(cluster: Cluster, namespace: str | None = None) -> Iterator[Explanation]:
-    """Explain the pods that workloads lack, in one namespace or in all, as `explain` without arguments does.
-
-    The unscheduled pods come first, as from `explain_pending`. The other reports have `shortfall` or `not_started`.
-    """
-    stuck = StuckWorkloads(cluster, namespace)
-    yield from (explain_request(request, with_node_capacities=False) for request in stuck.pending)
-    yield from stuck.reports
-
-
-def explain_missing_first(
-    requests: Iterable[PodEvaluationRequest], explain: Callable[[PodEvaluationRequest], Explanation]
-) -> Iterator[Explanation]:
-    """Explain each request. For a workload in the cluster, first explain the pods that it already lacks."""
-    for request in requests:
-        is_refused = False
-        if (workload := request.workload) is not None and request.base_cluster is not None:
-            key = WorkloadKey(workload.kind, workload.namespace, workload.name)
-            stuck = StuckWorkloads(request.base_cluster, None, key)
-            yield from map(explain, stuck.pending)
-            yield from (report for report in stuck.reports if report.shortfall is not None)
-            if any(report.kueue or _is_abort(report) for report in stuck.reports):
-                continue  # one more pod would wait for the same reason
-            if stuck.cluster.input.lacks_nodes(stuck.cluster.session) and stuck.has_missing_pods:
-                continue  # one more pod would only add a doubt
-            if workload.kind == "DaemonSet" and stuck.pending:
-                continue  # a node gets no second pod
-            is_refused = any(
-                report.records and report.shortfall and report.shortfall.blocked_by.stage == "create"
-                for report in stuck.reports
-            )
-            request = replace(request, statuses=[stuck.status(key, 0)])
-        report = explain(request)
-        # The recorded refusal outranks the simulated one.
-        if not (is_refused and any(caveat.blocks and caveat.stage == "create" for caveat in report.cluster.caveats)):
-            yield report
 
 
 @best_effort
@@ -157,10 +119,6 @@ def _holds_for_each_pod(fix: Fix, stuck: StuckWorkloads | None) -> bool:
 
 def _is_consequence(report: Explanation) -> bool:
     return report.shortfall is not None and report.shortfall.blocked_by.code in CONSEQUENCES
-
-
-def _is_abort(report: Explanation) -> bool:
-    return report.shortfall is not None and report.shortfall.blocked_by.code == ROLLOUT_ABORTED
 
 
 def _with_rule(shortfall: Shortfall) -> Shortfall:

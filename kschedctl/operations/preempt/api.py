@@ -26,7 +26,7 @@ from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain.joint_trials import joint_trials
+from kschedctl.operations.explain.joint_trials import JointTrials
 from kschedctl.operations.shared.early_verdict import announce_verdict
 from kschedctl.operations.shared.inputs.pod_selection import (
     PodEvaluationRequest,
@@ -55,10 +55,10 @@ def preempt(
     stdin: BinaryIO | None = None,
     observer: Observer = SILENT,
 ) -> list[Preemption]:
-    """Evaluate preemption for each pod in the manifests, and for each workload, separately.
+    """Evaluate preemption for each pod and workload in the manifests.
 
-    The manifests' other objects are applied first. A workload's `victims` are those of its first pod, and `replicas`
-    has the result for all of its pods. `together` has the same if all workloads are scheduled at once.
+    The manifests' other objects are applied first. `replicas` has the result for all pods of a workload, and
+    `together` the same if all workloads are scheduled at once. `outcome` and `victims` cover both.
 
     Raises:
         InputError: The manifests are invalid or contain no pod.
@@ -69,13 +69,19 @@ def preempt(
     return preempt_together(list(map(evaluate_preemption, evaluation_requests)), evaluation_requests)
 
 
-def preempt_together(reports: Sequence[Preemption], requests: Sequence[PodEvaluationRequest]) -> list[Preemption]:
+def preempt_together(
+    reports: Sequence[Preemption], requests: Sequence[PodEvaluationRequest], *, with_fixes: bool = False
+) -> list[Preemption]:
     """Add to the report on each request what happens if all manifests are applied at once."""
-    trials = joint_trials(reports, requests, may_preempt=True)
-    return [
-        _with_joint_trial(report, request, trial) if trial else report
-        for report, request, trial in zip(reports, requests, trials, strict=True)
-    ]
+    joint = JointTrials([request for request in requests if not request.is_from_cluster], may_preempt=True)
+    completed = []
+    for report, request, trial in zip(reports, requests, joint.for_manifests(reports), strict=True):
+        if trial is not None:
+            report = _with_joint_trial(report, request, trial)
+            if with_fixes and trial.blocked and report.verdict == "no":
+                report = replace(report, fixes=joint.attempt.fixes_for(report))
+        completed.append(report)
+    return completed
 
 
 def _with_joint_trial(report: Preemption, request: PodEvaluationRequest, trial: ReplicaTrial) -> Preemption:
@@ -86,7 +92,9 @@ def _with_joint_trial(report: Preemption, request: PodEvaluationRequest, trial: 
         # A limit on the victims may be exceeded only by all workloads, but the verdict no is for one alone.
         findings = (caveat for caveat in _checked_victims(request, trial).caveats if caveat not in summary.caveats)
         summary = with_caveats(summary, *(replace(new, weight="unknown") if new.blocks else new for new in findings))
-    return replace(report, cluster=summary, together=replica_preemptions(trial, request, workload_of_pod(report.pod)))
+    together = replica_preemptions(trial, request, workload_of_pod(report.pod))
+    entries = [*report.blocked_workloads, *trial.blocked]
+    return _with_all_victims(replace(report, cluster=summary, together=together, blocked_workloads=entries), request)
 
 
 def preempt_existing(cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod") -> Preemption:
@@ -133,9 +141,11 @@ def evaluate_preemption(
         report = _with_replicas(report, evaluation_request, with_fixes=with_fixes)
     if report.pod.exists and report.pod.running_on:
         report = replace(report, past_victims=_past_victims(evaluation_request))
-    is_rejected = report.outcome == "Unschedulable" or (report.verdict == "no" and report.outcome != "Preempts")
-    if is_rejected and not report.resize:
-        from kschedctl.operations.explain.api import explain_request  # only a failure needs it
+    is_rejected = report.evaluated_outcome == "Unschedulable" or (
+        report.verdict == "no" and report.evaluated_outcome != "Preempts"
+    )
+    if is_rejected and not report.resize and report.shortage is None:
+        from kschedctl.operations.explain.single_pod import explain_request  # only a failure needs it
 
         if with_fixes and report.verdict == "no" and evaluation_request.cluster.options.fixes:
             announce_verdict(report.verdict, observer)
@@ -149,13 +159,30 @@ def evaluate_preemption(
 
         settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
         report = blocked.with_blocked_pod(report, settled, evaluation_request.pod, resize_cause(report))
-    return report
+    return _with_all_victims(report, evaluation_request)
+
+
+def _with_all_victims(report: Preemption, request: PodEvaluationRequest) -> Preemption:
+    """Let `victims` cover all replicas. A pod that never reaches the scheduler has none."""
+    own = report.evaluated_victims
+    fit = report.together or report.replicas
+    if report.shortage is None and any(
+        entry.stage in ("apply", "create", "hold") for entry in report.blocked_workloads
+    ):
+        victims = []
+    elif fit is not None and fit.victims:
+        from kschedctl.operations.preempt.replicas import victim_reports  # one pod needs no simulation
+
+        victims = victim_reports(fit.victims, own, request.loaded_cluster)
+    else:
+        return report
+    return replace(report, victims=victims, pod_victims=None if victims == own else own)
 
 
 def _stands_for_replicas(report: Preemption, request: PodEvaluationRequest) -> bool:
     """Return whether a pod gets a node, but other pods of its workload may fare differently."""
     workload = request.workload
-    if report.outcome not in ("Scheduled", "Preempts") or report.verdict == "no":
+    if report.evaluated_outcome not in ("Scheduled", "Preempts") or report.verdict == "no":
         return False
     if report.group is not None and report.group.places(workload.pods if workload else report.pod.count):
         return False
@@ -174,10 +201,15 @@ def _with_replicas(report: Preemption, request: PodEvaluationRequest, *, with_fi
     if trial.fit is not None and trial.fit.preempted_pods:
         own_caveats = [caveat for caveat in summary.caveats if caveat not in report.cluster.caveats]
         summary = with_caveats(_checked_victims(request, trial), *own_caveats)
-    report = replace(report, cluster=summary, replicas=replica_preemptions(trial, request))
+    report = replace(
+        report,
+        cluster=summary,
+        replicas=replica_preemptions(trial, request),
+        blocked_workloads=[*report.blocked_workloads, *trial.blocked],
+    )
     is_short = trial.fit is not None and trial.fit.cause is not None
     if is_short and with_fixes and request.cluster.options.fixes and not request.is_from_cluster:
-        return replace(report, fixes=fixes_for_replicas(request))
+        return replace(report, fixes=fixes_for_replicas([request]))
     return report
 
 

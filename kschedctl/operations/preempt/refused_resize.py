@@ -13,7 +13,7 @@ from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 
 def resize_cause(report: Preemption) -> BlockCause | None:
     """Return the cause if a report is about a refused resize."""
-    if not report.resize or report.outcome != "Unschedulable":
+    if not report.resize or report.evaluated_outcome != "Unschedulable":
         return None
     message = report.event or report.message
     is_forbidden = REASON_NO_PREEMPTION in message

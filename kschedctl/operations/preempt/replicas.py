@@ -8,10 +8,12 @@ from collections.abc import Sequence
 from msgspec.structs import asdict, replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.present.replicas import ReplicaTrial
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
-from kschedctl.reports.preempt.model import Preemptor, ReplicaPreemptions
-from kschedctl.reports.preempt.victims import PodAgeAndOwnerLookup, cascade_victim_report
+from kschedctl.reports.preempt.model import Displaced, EvictedPod, Preemptor, ReplicaPreemptions
+from kschedctl.reports.preempt.victims import PodAgeAndOwnerLookup, cascade_victim_report, victim_report
+from kschedctl.whatif.evaluation.preemption import pdb_charges_for
 from kschedctl.whatif.evaluation.preemption_cascade import victims_by_preemptor
 
 
@@ -49,3 +51,17 @@ def replica_preemptions(
         if only in (None, pod.workload)
     ]
     return ReplicaPreemptions(**asdict(trial.fit), preemptors=preemptors)
+
+
+def victim_reports(victims: Sequence[Displaced], known: Sequence[EvictedPod], cluster: Cluster) -> list[EvictedPod]:
+    """Describe the victims of all replicas, most important first. `known` are those of the evaluated pod."""
+    if {victim.full_name for victim in victims} == {victim.full_name for victim in known}:
+        return list(known)
+    state = cluster.session.cluster
+    pod_lookup = PodAgeAndOwnerLookup(state, cluster.summary.taken_at)
+    breaks_budget = {victim.full_name: victim.breaks_budget for victim in victims}
+    reports = []
+    for pod, charges in pdb_charges_for(state, breaks_budget, cluster.scheduler.version.facts).items():
+        record = state.pods.records[pod]
+        reports.append(victim_report(record, pod_lookup, charges, breaks_budget=breaks_budget[record.full_name]))
+    return reports

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from types import MappingProxyType
@@ -15,6 +16,7 @@ from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.text.units import format_distinct_amounts, format_resource_amount
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.subject import short_name
+from kschedctl.reports.explain.figures import node_lines, nodes_of_pods
 from kschedctl.reports.explain.fix_sections import fix_sections
 from kschedctl.reports.explain.model import Explanation, Holder
 from kschedctl.reports.explain.node_details import node_detail_blocks
@@ -108,10 +110,18 @@ def _without_repeated_group_caveat(report: Explanation, printed_caveats: set[str
 
 def names(reports: Iterable[Explanation]) -> Iterator[str]:
     """Yield each pod's node, or `<none>`, for `-o name`."""
-    for report in reports:
-        is_pending_or_asked_for = report.shortfall is None or report.not_started is not None
-        for _ in range(report.pod.count if is_pending_or_asked_for else 0):
-            yield report.selected_node or "<none>"
+    yield from node_lines((report.verdict, _nodes(report)) for report in reports)
+
+
+def _nodes(report: Explanation) -> Iterator[str]:
+    if report.shortfall is not None and report.not_started is None:
+        return  # no pod is pending or was asked for
+    running = report.running
+    if running and running.nodes and report.pod.workload and report.outcome == "Scheduled":
+        yield from Counter(running.nodes).elements()
+        if report.together is None:  # one more pod is no part of the workload
+            return
+    yield from nodes_of_pods(report, report.selected_node)
 
 
 def document(

@@ -2,15 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Protocol
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import repeat
+from typing import Final, Literal, Protocol
 
+from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.present_model import ReplicaFit
 from kschedctl.reports.model import Blocked, PodSummary
+
+NO_NODE: Final = "<none>"
+FailingOutcome = Literal["NotCreated", "Gated", "Unschedulable", "Blocked"]
+_OUTCOME_BY_STAGE: Final[dict[str | None, FailingOutcome]] = {
+    "apply": "NotCreated",
+    "create": "NotCreated",
+    "hold": "Gated",
+    "schedule": "Unschedulable",
+}
 
 
 class PodReport(Protocol):
@@ -19,6 +31,10 @@ class PodReport(Protocol):
     @property
     def pod(self) -> PodSummary:
         """The evaluated pod."""
+
+    @property
+    def outcome(self) -> str:
+        """What happens to all pods in question."""
 
     @property
     def group(self) -> GroupReport | None:
@@ -30,7 +46,7 @@ class PodReport(Protocol):
 
     @property
     def together(self) -> ReplicaFit | None:
-        """The same if all manifests are applied at once."""
+        """The same if all pods in question are scheduled at once."""
 
     @property
     def blocked_workloads(self) -> list[Blocked]:
@@ -47,6 +63,36 @@ class PodReport(Protocol):
 def is_from_manifest(pod: PodSummary) -> bool:
     """Return whether a report is about a pod that the manifests would create."""
     return not pod.exists and not (pod.workload and pod.workload.from_cluster) and not pod.statuses
+
+
+def failing_outcome(report: PodReport) -> FailingOutcome:
+    """Return the outcome of a report whose verdict is no, although the evaluated pod gets a node."""
+    key = workload_of_pod(report.pod)
+    stages = (entry.stage for entry in report.blocked_workloads if key_of_named(entry.workload) == key)
+    return _OUTCOME_BY_STAGE.get(next(stages, None), "Blocked")
+
+
+def node_lines(results: Iterable[tuple[str, Iterable[str]]]) -> list[str]:
+    """Join the lines of reports, each after its verdict. Without a yes, a pipe must not get only node names."""
+    lines = list[str]()
+    passes = True
+    for verdict, own_lines in results:
+        passes &= verdict == "yes"
+        lines += own_lines
+    return lines if passes or NO_NODE in lines else []
+
+
+def nodes_of_pods(report: PodReport, node: str | None) -> Iterator[str]:
+    """Yield a line for each pod that a report stands for. `node` is that of the evaluated pod."""
+    fit = report.together or report.replicas
+    if report.outcome not in ("Scheduled", "Preempts"):
+        count = fit.wanted if fit and not report.pod.exists else _wanted_pods(report)
+        yield from repeat(NO_NODE, count or 1)
+    elif fit is not None and fit.pods_by_node:
+        yield from Counter(fit.pods_by_node).elements()
+        yield from repeat(NO_NODE, fit.wanted - fit.fitting)
+    else:
+        yield from repeat(node or NO_NODE, report.pod.count)
 
 
 def pod_figures(report: PodReport, node: str | None, victims: Iterable[str]) -> AnswerSummary:
@@ -79,5 +125,7 @@ def total_figures(reports: Sequence[PodReport]) -> AnswerSummary:
     """Add up several reports. One that covers all pods of its workload stands for the others on that workload."""
     counted = list[PodReport]()
     for own in group_pairs((workload_of_pod(report.pod), report) for report in reports).values():
-        counted += [report for report in own if report.together or report.replicas][:1] or own
+        counted += [report for report in own if report.replicas or (report.together and not report.pod.exists)][
+            :1
+        ] or own
     return AnswerSummary.total([report.summary or report.figures() for report in counted])

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import field
-from msgspec.structs import replace
+from msgspec.structs import force_setattr, replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.control_plane.workloads import WorkloadKey
@@ -18,14 +18,21 @@ from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure, workload_of_pod
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.explain.figures import pod_figures
+from kschedctl.reports.explain.figures import failing_outcome, pod_figures
 from kschedctl.reports.explain.node_details import NodeStory
 from kschedctl.reports.explain.plugin_context import BackgroundReport
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.preemption_model import (
     PreemptionReport,
 )
-from kschedctl.reports.explain.present_model import TOGETHER_DOC, OwnState, PastEvictionReport, ReplicaFit, RunningPods
+from kschedctl.reports.explain.present_model import (
+    POD_OUTCOME_DOC,
+    TOGETHER_DOC,
+    OwnState,
+    PastEvictionReport,
+    ReplicaFit,
+    RunningPods,
+)
 from kschedctl.reports.explain.queue_state import QueueState
 from kschedctl.reports.fixes.model import FIXES_DOC, FixReport, workload_fixes
 from kschedctl.reports.free_capacity.model import NodeRoom
@@ -52,6 +59,7 @@ OutcomeName = Literal[
     "NotCreated",
     "Evicted",
     "Finished",
+    "Blocked",
 ]
 
 
@@ -318,14 +326,18 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     pod: PodSummary
-    outcome: Annotated[OutcomeName, doc("The scheduling outcome.")]
+    outcome: Annotated[
+        OutcomeName,
+        doc("What happens to the pods in question. Blocked: they get nodes, but something else makes the verdict no."),
+    ] = "Error"
+    pod_outcome: Annotated[OutcomeName | None, POD_OUTCOME_DOC] = None
     message: Annotated[str, doc("Why the pod was gated or rejected, or the error. Otherwise empty.")]
     fault: Annotated[FaultReport | None, doc("The known kube-scheduler bug that determined the outcome, if any.")] = (
         None
     )
     group: Annotated[GroupReport | None, doc("The pod's group, if any.")] = None
     problems: Annotated[list[str], doc("For outcome Invalid: the API server's validation errors.")]
-    selected_node: Annotated[str | None, doc("The selected node.")]
+    selected_node: Annotated[str | None, doc("The node that is selected for the evaluated pod.")]
     ties: Annotated[Ties | None, doc("Several nodes with the highest total.")]
     comparison: Annotated[Comparison | None, doc("Comparison with the best lower-scoring node, if any.")]
     feasible: Annotated[int, doc("Number of feasible nodes.")]
@@ -393,6 +405,33 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     state: Annotated[OwnState | None, doc("Set if the named pod or workload does not simply run.")] = None
     recent_evictions: Annotated[str, doc("If no pod was named: the latest eviction, in words. May be empty.")] = ""
 
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if self.pod_outcome is None:  # a stored report keeps its outcome
+            return
+        outcome = self.pod_outcome
+        if self.verdict == "no" and self.scheduled:
+            outcome = failing_outcome(self)
+        elif self.verdict != "no" and self.has_no_headroom:
+            outcome = "Scheduled"
+        force_setattr(self, "outcome", outcome)
+
+    @property
+    def evaluated_outcome(self) -> OutcomeName:
+        """The scheduling outcome of the evaluated pod alone."""
+        return self.pod_outcome or self.outcome
+
+    @property
+    def has_no_headroom(self) -> bool:
+        """Whether the evaluated pod is one more than its workload needs, and fails without affecting the verdict."""
+        return self.running is not None and self.running.one_more is not None
+
+    @property
+    def shortage(self) -> ReplicaFit | None:
+        """The attempt with all pods, if the verdict is no because of it."""
+        fits = (fit for fit in (self.replicas, self.together) if fit and fit.finding)
+        return next(fits, None) if self.blocked_workloads else None
+
     def with_only_savable_fixes(self) -> Explanation:
         """Keep in `fixes` only what a script can pass to `--changes`."""
         savable = [fix for fix in self.fixes if fix.changes]
@@ -419,7 +458,7 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
         if self.state is None:
             return False
         is_static = self.scheduled and not self.feasible
-        return is_static or self.outcome == "Finished" or self.state.name == "no-nodes"
+        return is_static or self.evaluated_outcome == "Finished" or self.state.name == "no-nodes"
 
     @property
     def own_failure(self) -> BlockedBy | None:
@@ -428,8 +467,8 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
 
     @property
     def scheduled(self) -> bool:
-        """Whether the pod is scheduled."""
-        return self.outcome == "Scheduled"
+        """Whether the evaluated pod is scheduled."""
+        return self.evaluated_outcome == "Scheduled"
 
     def brief(self) -> Explanation:
         """Return a copy without per-node data. Node names remain in `reasons`."""
@@ -465,7 +504,9 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
             return "no" if self.shortfall.certain else "yes"
         if self.own_failure is not None:
             return "no"
-        return "yes" if self.has_only_state else pod_answer(self.outcome, self.cluster)
+        if self.has_only_state or self.has_no_headroom:
+            return "yes"
+        return pod_answer(self.evaluated_outcome, self.cluster)
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
@@ -481,6 +522,9 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
             return [self.own_failure.failure([str(key)])]
         return [
             pod_failure(
-                self.outcome, self.message or (self.event.message if self.event else ""), self.pod, self.blocked_by
+                self.evaluated_outcome,
+                self.message or (self.event.message if self.event else ""),
+                self.pod,
+                self.blocked_by,
             )
         ]

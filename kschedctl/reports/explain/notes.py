@@ -41,7 +41,7 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     note_rows += _preemption_rows(report, show_all=show_all)
     note_rows += labeled_lines("note", report.surprises)
     note_rows += record_rows(report.records)
-    if report.queue is not None and (show_all or report.outcome != "Unschedulable"):
+    if report.queue is not None and (show_all or report.evaluated_outcome != "Unschedulable"):
         note_rows.append(("queue", report.queue.text))
     if report.running is not None and report.running.nodes:
         places = [f"{node} ({count})" for node, count in report.running.nodes.items()]
@@ -73,7 +73,7 @@ def event_notes(report: Explanation, *, show_all: bool = True) -> list[tuple[str
 
 def _recorded_event_rows(report: Explanation) -> list[tuple[str, str]]:
     recorded = report.written
-    if recorded is None or report.outcome == "NoProfile":  # the cause quotes another scheduler
+    if recorded is None or report.evaluated_outcome == "NoProfile":  # the cause quotes another scheduler
         return []
     other_rows = []
     if recorded.others:

@@ -22,7 +22,7 @@ def with_pod_advice(report: Explanation) -> Explanation:
 
 
 def _advised(entry: Blocked, report: Explanation) -> Blocked:
-    if entry.stage != "schedule" or report.outcome != "Unschedulable":
+    if entry.stage != "schedule" or report.evaluated_outcome != "Unschedulable":
         return entry
     if report.simulated_answer() == "undecided":  # a check has found the cause, and not the scheduler
         return entry

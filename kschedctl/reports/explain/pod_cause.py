@@ -23,7 +23,7 @@ def pod_cause(report: Explanation, entry: BlockedWorkload) -> BlockedWorkload:
 def _unattempted_wording(report: Explanation, cause: StageCause) -> Wording | None:
     """Word why no filter has run."""
     pod = report.pod
-    if report.outcome == "Terminating" and pod.exists:
+    if report.evaluated_outcome == "Terminating" and pod.exists:
         return Wording(
             f"{pod.full_name} is terminating{f' on {pod.running_on}' if pod.running_on else ''}",
             ("It has been deleted, and stays until its containers have stopped and its finalizers are removed.",),

@@ -1,7 +1,7 @@
 """Lead an `explain` screen with what is true now, or with all replicas of a manifest.
 
-The verdict and the exit code concern one imagined pod. A reader first wants to know about the real ones, so these
-functions reword the subject of such a report.
+Such a report evaluates one imagined pod. A reader first wants to know about the real ones, so these functions reword
+its subject.
 """
 
 from __future__ import annotations
@@ -244,6 +244,8 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
         )
     if running.workload.kind == "DaemonSet":
         evidence.append("Each of its nodes could take a new pod in place of the present one.")
+    elif report.has_no_headroom:
+        evidence = [*evidence[:2], as_sentence(next_pod), *evidence[2:]]
     else:
         if list(running.nodes) == [report.selected_node] and uneven is None:
             next_pod = _next_pod_text(report, running, "the same node")
@@ -259,8 +261,7 @@ def _next_pod_text(report: Explanation, running: RunningPods, node_phrase: str =
         return f"{pod} would need a new node, which {scale_up.new_nodes[0].autoscaler} would add"
     if report.preemption is not None and report.needs_preemption:
         return f"{pod} would fit only by preempting {victims_phrase(report.preemption)}"
-    if report.blocked_workloads:
-        entry = report.blocked_workloads[0]
+    if entry := running.one_more or next(iter(report.blocked_workloads), None):
         if entry.stage == "start":
             return f"{pod} could not use its ReadWriteOnce volume from another node"
         return f"{pod} would {'be rejected' if entry.stage == 'create' else 'not fit'}: {entry.cause.reason}"

@@ -9,7 +9,7 @@ from kschedctl.objects.reporting.wording import Wording
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.blocked_facts import QuotedRecord
 from kschedctl.reports.fixes.model import FixReport
-from kschedctl.reports.model import BlockedCause
+from kschedctl.reports.model import Blocked, BlockedCause
 
 _FindingCode = Annotated[str, doc("The code of the finding that says the same. Empty if there is none.")]
 RestartProof = Literal["passes", "some-orders", "partial"]
@@ -70,13 +70,15 @@ class RunningPods(ReportObject, frozen=True, kw_only=True):
     lacks_only_headroom: Annotated[
         bool, doc("Whether it has all its pods and could replace one, although one more does not fit.")
     ] = False
+    one_more: Annotated[Blocked | None, doc("What stops one more pod, if that does not affect the verdict.")] = None
+    irreplaceable: Annotated[str | None, doc("A pod whose replacement would get no node, if one more fails.")] = None
     held_back: Annotated[int, doc("The pods that OrderedReady creates only once the `unready` ones are ready.")] = 0
     uneven: Annotated[UnevenPods | None, doc("Set if the pods are uneven.")] = None
     blocking_drain: Annotated[list[HeldPod], doc("Its pods that a PDB keeps on a node which is being emptied.")] = []
 
 
 class ReplicaFit(ReportObject, frozen=True, kw_only=True):
-    """How many replicas of a manifest fit together."""
+    """How many replicas of a manifest, or missing pods of a workload, fit together."""
 
     wanted: Annotated[int, doc("The pods that the workload should have.")]
     fitting: Annotated[int, doc("Those that get or keep a node.")]
@@ -86,11 +88,13 @@ class ReplicaFit(ReportObject, frozen=True, kw_only=True):
     finding: _FindingCode = ""
     preempted_pods: Annotated[list[str], doc("The preempted pods as namespace/name. Empty before 0.12.")] = []
     nodes: Annotated[list[str], doc("The nodes that are chosen for its pods. Empty before 0.12.")] = []
+    pods_by_node: Annotated[dict[str, int], doc("How many of the fitting pods each node has.")] = {}
 
 
 TOGETHER_DOC = doc(
-    "The result for this workload if all manifests are applied at once. Null if the other keys cover all their pods."
+    "The result for these pods if all in question are scheduled at once. Null if the other keys cover all of them."
 )
+POD_OUTCOME_DOC = doc("The scheduling outcome of the evaluated pod alone. Null if `outcome` is only about that pod.")
 
 
 class PastEvictionReport(ReportObject, frozen=True, kw_only=True):

@@ -41,12 +41,12 @@ def running_summary(reports: Sequence[Explanation]) -> tuple[ScreenSubject, Tabl
     result = f"{complete_count:,} of {len(workloads):,} workloads have all their pods ready"
     if any(report.state for report in reports):
         result = f"{complete_count:,} of {len(workloads):,} workloads lack no pod"
-    if without_room := [workload_of_pod(report.pod).full_name for report in reports if report.verdict == "no"]:
+    if without_room := [workload_of_pod(report.pod).full_name for report in reports if _lacks_room(report)]:
         result += f", but one more pod of {format_names(without_room, 2)} would not fit"
     subject = ScreenSubject(
         result=result,
         question="whether their next pods can be scheduled",
-        is_qualified=complete_count < len(workloads) or bool(without_room) or is_unsettled,
+        is_qualified=complete_count < len(workloads) or is_unsettled or any(each.verdict == "no" for each in reports),
         is_observed=not without_room and all(map(is_count_observed, reports)),
     )
     return subject, Table(table.columns, table.rows, row_noun="workload")
@@ -73,4 +73,8 @@ def _ready_cell(report: Explanation) -> str:
 
 
 def _new_pod_cell(report: Explanation) -> str:
-    return "would not fit" if report.verdict == "no" else report.selected_node or ""
+    return "would not fit" if _lacks_room(report) else report.selected_node or ""
+
+
+def _lacks_room(report: Explanation) -> bool:
+    return report.verdict == "no" or report.has_no_headroom

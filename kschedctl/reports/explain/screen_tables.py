@@ -41,6 +41,8 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     yield from kueue_blocks(report.kueue, is_brief=True)
     if is_held(report.kueue):
         return
+    if report.shortage is not None:  # the nodes for one pod say nothing about the others
+        return
     if report.group is not None and report.group.members and report.group.outcome != "Gated":
         from kschedctl.reports.explain.pod_group_document import members_table
 
@@ -56,7 +58,7 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     is_daemon_set = workload is not None and workload.kind == "DaemonSet" and bool(report.running or report.replicas)
     if report.reasons and not (is_daemon_set and report.scheduled):  # each of its pods has only one node
         yield nodes_table(report)
-    if report.verdict != "no":
+    if report.verdict != "no" and report.together is None:
         yield FactList.from_pairs(equivalent_pod_rows(report.pod))
     if report.verdict != "no" and report.running is None:  # these notes concern the imagined pod
         yield FactList.from_pairs(labeled_lines("note", report.surprises))

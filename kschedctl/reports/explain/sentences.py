@@ -35,7 +35,7 @@ def verdict(report: Explanation) -> str:
     node_count = report.cluster.nodes
     is_plural = bool(report.pod.equal_pods)
     group_verdict = _group_verdict(report)
-    match report.outcome:
+    match report.evaluated_outcome:
         case "Scheduled":
             return f"{title} can {'each ' if is_plural else ''}be scheduled on {_selected_node_text(report)}"
         case outcome if outcome in UNEVALUATED_VERDICTS:
@@ -131,7 +131,7 @@ def _unevaluated_count(report: Explanation) -> int:
 
 def _group_verdict(report: Explanation) -> str | None:
     """Return the verdict if the pod's group is what keeps it pending."""
-    if report.group is None or report.outcome != "Unschedulable":
+    if report.group is None or report.evaluated_outcome != "Unschedulable":
         return None
     return member_verdict(report.pod.full_name, report.group, report.feasible)
 

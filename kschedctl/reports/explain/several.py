@@ -106,10 +106,11 @@ def _total_text(reports: Sequence[Explanation]) -> str:
 
 
 def with_shared_proofs(root: Explanation, reports: Sequence[Explanation]) -> Explanation:
-    """Limit the fixes of a report that stands for others, unless one more replica fits with them too."""
+    """Limit the fixes of a report that stands for others, unless they also end the refusal of a new replica."""
     from kschedctl.diagnosis.advice.search.proof import beside_other_failures  # only failures need it
 
-    others = [report for report in reports if report is not root and report.verdict == "no" and report.searched]
+    searched = (report for report in reports if report is not root and report.searched)
+    others = [report for report in searched if any(entry.stage != "schedule" for entry in report.blocked_workloads)]
     fixes = [
         fix
         if root.group or all(any(own.is_complete and own.key == fix.key for own in other.fixes) for other in others)

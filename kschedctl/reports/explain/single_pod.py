@@ -22,7 +22,7 @@ class SinglePodReport(Protocol):
         """The pod."""
 
     @property
-    def outcome(self) -> str:
+    def evaluated_outcome(self) -> str:
         """The outcome of its scheduling cycle."""
 
     @property
@@ -80,7 +80,7 @@ def unevaluated_failures(report: SinglePodReport, advice: str | None = None) -> 
     if report.simulated_answer() != "error":
         return []
     pod = report.pod
-    state = "would be rejected by the API server" if report.outcome == "Invalid" else "cannot be evaluated"
+    state = "would be rejected by the API server" if report.evaluated_outcome == "Invalid" else "cannot be evaluated"
     name = f"{pod.namespace}/{pod.workload.name}" if pod.workload else pod.full_name
     problem, *other_problems = report.problems or [report.message]
     advice = advice or ("Correct that field in the manifest" if report.problems else "")

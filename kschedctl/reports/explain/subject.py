@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.findings.finding import Prominence
 from kschedctl.objects.text.phrases import as_sentence, lower_first
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
+from kschedctl.reports.blocked_by import workload_of_pod
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import not_started_subject
@@ -47,6 +48,8 @@ def explain_subject(report: Explanation) -> ScreenSubject:
             # Such a cause is a whole headline, which leaves no room for the ready pods.
             ready = [f"{text} now." for text in map(ready_text, report.pod.statuses[:1]) if text]
             subject = replace(subject, warnings=[*ready, *subject.warnings])
+        if report.running is not None and (pod := report.running.irreplaceable):
+            subject = replace(subject, warnings=[f"{pod} could not be replaced either.", *subject.warnings])
         return (
             subject if report.verdict == "no" and report.scheduled else _with_admission_and_new_nodes(subject, report)
         )
@@ -61,7 +64,9 @@ def _with_admission_and_new_nodes(subject: ScreenSubject, report: Explanation) -
 
 def leads_with_present(report: Explanation) -> bool:
     """Return whether a screen starts with the pods that exist or with all replicas, and not with the evaluated pod."""
-    if report.eviction is not None or report.replicas is not None:
+    if report.shortage is not None:
+        return False
+    if report.eviction is not None or report.replicas is not None or report.has_no_headroom:
         return True
     if report.state is not None:
         return report.verdict != "no" and (report.scheduled or report.has_only_state or report.lacks_nodes)
@@ -70,7 +75,7 @@ def leads_with_present(report: Explanation) -> bool:
     if report.lacks_nodes:
         return True
     if report.running.lacks_only_headroom:
-        # --suggest asks what makes one more pod fit, and --since asks why it no longer does.
+        # In such a stored report, one more pod has made the verdict no. --suggest and --since have asked about it.
         is_compared = any(caveat.prominence is Prominence.REQUESTED for caveat in report.cluster.caveats)
         return report.searched != "fully" and not is_compared
     return report.scheduled and report.verdict != "no"
@@ -96,7 +101,7 @@ def _pod_subject(report: Explanation) -> ScreenSubject:
         )
     else:
         subject = ScreenSubject(
-            result=sentences.verdict(report),
+            result=_joint_result(report) or sentences.verdict(report),
             question=f"whether {pod_title(report.pod)} can be scheduled",
             state=partial(_state, report),
             evidence=list(
@@ -108,6 +113,8 @@ def _pod_subject(report: Explanation) -> ScreenSubject:
         if report.scheduled and report.verdict != "no" and _is_untried(report):
             step = NextStep.untested("If it stays pending, check that its scheduler runs")
             subject = replace(subject, steps=[step])
+        if report.shortage is not None:
+            return replace(subject, evidence=[])
         if report.verdict == "no" and report.scheduled:
             # Another stage stops the pod, so the reasons for the scheduler's choice would read as a pass.
             is_refused = any(entry.stage in ("apply", "create") for entry in report.blocked_workloads)
@@ -117,6 +124,17 @@ def _pod_subject(report: Explanation) -> ScreenSubject:
         # A node is often cordoned because it is broken.
         subject = replace(subject, evidence=[*subject.evidence, f"Node {state.node} is cordoned."])
     return subject
+
+
+def _joint_result(report: Explanation) -> str:
+    """Say that the several pods of a report fit together, if they do."""
+    fit = report.together
+    if fit is None or fit.wanted < 2 or fit.finding or not (report.pod.exists and report.scheduled):
+        return ""
+    subject = pod_title(report.pod)
+    if fit.wanted > report.pod.count:
+        subject = f"All {fit.wanted:,} missing pods of {workload_of_pod(report.pod).full_name}"
+    return f"{subject} can be scheduled together"
 
 
 def _is_untried(report: Explanation) -> bool:
@@ -136,7 +154,8 @@ def explain_answer(report: Explanation) -> Answer:
     if report.running is not None and leads_with_present(report):
         if report.lacks_nodes:  # the subject says what is unknown, and why
             return replace(answer, simulated="yes", caveats=())
-        return _answer_for_running_pods(answer)
+        asks_for_headroom = report.has_no_headroom and report.searched == "fully"
+        return replace(_answer_for_running_pods(answer), fixes=answer.fixes if asks_for_headroom else ())
     if answer.simulated != "no" or report.own_failure:
         return answer
     from kschedctl.reports.explain.stored import worded_entries  # only a failure needs it
@@ -159,7 +178,7 @@ def _answer_for_running_pods(answer: Answer) -> Answer:
         for caveat in answer.caveats
         if not caveat.blocks
     ]
-    return replace(answer, simulated="yes", blocked=(), fixes=(), caveats=caveats)
+    return replace(answer, simulated="yes", blocked=(), caveats=caveats)
 
 
 def _shown_fixes(report: Explanation) -> list[FixReport]:
@@ -180,6 +199,15 @@ def _searched_fixes(report: Explanation) -> list[FixReport]:
 
 
 def _state(report: Explanation, entry: Blocked) -> str:
+    if (fit := report.shortage) is not None:
+        from kschedctl.reports.explain.together import shortage_state  # one pod does not need it
+
+        is_only_entry = len(report.blocked_workloads) == 1
+        return (
+            shortage_state(report.pod, fit, is_joint=fit is report.together)
+            if is_only_entry
+            else predicted_state(entry)
+        )
     if (state := report.state) is not None:
         if state.blocked_by is None:
             return f"{state.text}, and a new pod {new_pod_predicate(entry)}"

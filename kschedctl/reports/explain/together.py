@@ -12,17 +12,36 @@ from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.explain.figures import PodReport, is_from_manifest, total_figures
+from kschedctl.reports.explain.pod_states import pod_title
 from kschedctl.reports.explain.present_model import ReplicaFit
 from kschedctl.reports.layout.diagnostic import NextStep
+from kschedctl.reports.model import PodSummary
 from kschedctl.reports.wording.sentences import simulate_command
 
 
-def contention_text(name: str, fit: ReplicaFit) -> str:
-    """Say what happens to a workload that fits alone."""
-    if fit.cause is None:
-        return f"with the other workloads, {name} fits only by preempting {format_names(fit.preempted_pods, 2)}"
-    pending = count_of_total(fit.wanted - fit.fitting, fit.wanted, "pod")
-    return f"with the other workloads, {name} would lack {pending}: {fit.cause.reason}"
+def shortage_state(pod: PodSummary, fit: ReplicaFit, *, is_joint: bool) -> str:
+    """Say how many pods fit, although the evaluated one does. `is_joint` is whether other workloads take part."""
+    name = workload_of_pod(pod).full_name
+    verb = "fits" if fit.fitting == 1 else "fit"
+    if is_from_manifest(pod) and is_joint:
+        pending = count_of_total(fit.wanted - fit.fitting, fit.wanted, "pod")
+        return f"with the other workloads, {name} would lack {pending}"
+    if not is_joint:
+        return f"only {fit.fitting:,} of {fit.wanted:,} pods of {name} {verb}"
+    if not fit.fitting:
+        return f"{pod_title(pod) if pod.exists else name} would not fit beside the other missing pods"
+    if pod.owner is None or len(pod.statuses) > 1:
+        return f"only {fit.fitting:,} of {fit.wanted:,} pods like {pod.full_name} {verb}"
+    return f"only {fit.fitting:,} of {fit.wanted:,} missing pods of {name} {verb}"
+
+
+def contention_text(pod: PodSummary, fit: ReplicaFit) -> str:
+    """Say what happens to pods that fit alone."""
+    if fit.cause is not None:
+        return f"{shortage_state(pod, fit, is_joint=True)}: {fit.cause.reason}"
+    others = "workloads" if is_from_manifest(pod) else "missing pods"
+    victims = format_names(fit.preempted_pods, 2)
+    return f"with the other {others}, {workload_of_pod(pod).full_name} fits only by preempting {victims}"
 
 
 def joint_text(figures: AnswerSummary) -> str:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.preemption.pick_node import CRITERIA
 from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.explain.figures import node_lines, nodes_of_pods
 from kschedctl.reports.explain.pod_group_document import group_block, members_table
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.sentences import all_replicas_blocks
@@ -52,9 +53,9 @@ def documents(reports: Iterable[Preemption], context: DocumentContext) -> Iterat
 
 def names(reports: Iterable[Preemption]) -> Iterator[str]:
     """Yield each pod's nominated or selected node for `-o name`."""
-    for report in reports:
-        for _ in range(report.pod.count):
-            yield report.nominated_node or report.selected_node or "<none>"
+    yield from node_lines(
+        (report.verdict, nodes_of_pods(report, report.nominated_node or report.selected_node)) for report in reports
+    )
 
 
 def document(
@@ -85,7 +86,7 @@ def screen_blocks(report: Preemption) -> Iterator[Block]:
     yield from kueue_blocks(report.kueue, is_brief=True)
     if report.displaced:
         yield _outcomes_table(report)
-    elif report.victims:
+    elif report.evaluated_victims:
         yield _victims_table(report)
     elif report.group is not None and report.group.members and report.group.outcome != "Gated":
         yield members_table(report.group, is_brief=True)
@@ -138,7 +139,7 @@ def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
         return
     if report.replicas is not None and report.replicas.preemptors:
         yield _outcomes_table(report)
-        if report.victims:
+        if report.evaluated_victims:
             yield TextLines(["The details below are for one pod alone."])
     is_in_event = report.group is None and not report.eligible and report.message in (report.event or "")
     message_lines = report.problems or ([report.message] if report.message and not is_in_event else [])
@@ -146,7 +147,7 @@ def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
         yield TextLines(message_lines)
     if report.group is not None and not is_group_printed:
         yield group_block(report.group)
-    if report.victims and not is_group_printed:
+    if report.evaluated_victims and not is_group_printed:
         yield _victims_table(report)
     yield MediaSpecificBlock(BRIEF_MEDIA, partial(_aftermath_facts, report))
     yield MediaSpecificBlock(FULL_MEDIA, partial(_aftermath_facts, report, sys.maxsize))
@@ -162,13 +163,13 @@ def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
 
 
 def _victims_table(report: Preemption) -> Table:
-    table = TableBuilder(report.victims)
+    table = TableBuilder(report.evaluated_victims)
     table.add(Column("victim", CellKind.NAME), lambda victim: victim.full_name)
     table.add(Column("node", CellKind.NAME_CUT), lambda victim: victim.node, when=report.group is not None)
     table.add(Column("priority", CellKind.NUMBER), lambda victim: victim.priority)
     table.add(Column("owner", CellKind.NAME_CUT), lambda victim: victim.owner or "none")
     table.add(Column("age", CellKind.NAME), lambda victim: sentences.age_text(victim, report))
-    if any(map(_victim_remarks, report.victims)):
+    if any(map(_victim_remarks, report.evaluated_victims)):
         table.add(Column("notes", omit_title_in_list=True), lambda victim: "; ".join(_victim_remarks(victim)))
     return Table(table.columns, table.rows, row_noun="victim")
 
@@ -226,9 +227,11 @@ def preempt_key_figures(report: Preemption) -> list[KeyFigure]:
             count_figure("Victims", len(victims)),
             *problem_figure("PDB violations", sum(victim.breaks_budget for victim in victims)),
         ]
-    if not (report.victims or report.no_candidates):
+    if not (report.evaluated_victims or report.no_candidates):
         return []
-    key_figures = [count_figure("Victims", len(report.victims))]
+    key_figures = [count_figure("Victims", len(report.evaluated_victims))]
     if report.group is None:
         key_figures.append(KeyFigure("Candidate nodes", f"{len(report.candidates)} of {report.cluster.nodes}"))
-    return key_figures + problem_figure("PDB violations", sum(victim.breaks_budget for victim in report.victims))
+    return key_figures + problem_figure(
+        "PDB violations", sum(victim.breaks_budget for victim in report.evaluated_victims)
+    )

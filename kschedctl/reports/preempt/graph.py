@@ -64,7 +64,9 @@ def _add_report(graph: nx.MultiDiGraph[str], report: Preemption) -> None:
     if replicas:
         return
     preemptor = report.pod.full_name
-    _add_pod(graph, preemptor, report.pod.priority or 0, "Places" if report.selected_node else report.outcome)
+    _add_pod(
+        graph, preemptor, report.pod.priority or 0, "Places" if report.selected_node else report.evaluated_outcome
+    )
     if report.pod.equal_pods:
         graph.nodes[f"pod/{preemptor}"]["label"] = subject_text(report.pod)
     destination_node = report.selected_node or (report.aftermath and report.aftermath.placed_on)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Literal
 
 from msgspec import field
-from msgspec.structs import replace
+from msgspec.structs import force_setattr, replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.objects.reporting.report_object import ReportObject, doc
@@ -14,9 +14,9 @@ from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.explain.figures import pod_figures
+from kschedctl.reports.explain.figures import failing_outcome, pod_figures
 from kschedctl.reports.explain.pod_group_report import GroupReport
-from kschedctl.reports.explain.present_model import TOGETHER_DOC, ReplicaFit
+from kschedctl.reports.explain.present_model import POD_OUTCOME_DOC, TOGETHER_DOC, ReplicaFit
 from kschedctl.reports.fixes.model import FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
@@ -30,7 +30,16 @@ from kschedctl.reports.model import (
 )
 
 OutcomeName = Literal[
-    "Scheduled", "Preempts", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating", "NotCreated"
+    "Scheduled",
+    "Preempts",
+    "Unschedulable",
+    "Gated",
+    "Error",
+    "Invalid",
+    "NoProfile",
+    "Terminating",
+    "NotCreated",
+    "Blocked",
 ]
 FateName = Literal["Moves", "Preempts", "Pending", "Gone", "Leaving", "Static", "Unknown"]
 HindranceName = Literal["NotHelpful", "NoVictims", "StillUnfit", "UnfitByEviction"]
@@ -53,7 +62,7 @@ class BudgetCharge(ReportObject, frozen=True):
 
 
 class EvictedPod(ReportObject, frozen=True, kw_only=True):
-    """A victim on the nominated node."""
+    """A pod that is preempted."""
 
     namespace: Annotated[str, doc("Namespace.")]
     name: Annotated[str, doc("Name.")]
@@ -194,8 +203,9 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
     pod: PodSummary
     outcome: Annotated[
         OutcomeName,
-        doc("Scheduled: fits without preemption. Preempts: fits after preemption. Otherwise, why it stays pending."),
-    ]
+        doc("Scheduled: all pods fit without preemption. Preempts: they fit after it. Otherwise, what stops them."),
+    ] = "Error"
+    pod_outcome: Annotated[OutcomeName | None, POD_OUTCOME_DOC] = None
     eligible: Annotated[bool, doc("For an unschedulable pod: whether it may preempt.")]
     message: Annotated[str, doc("Why the pod was rejected, gated or not allowed to preempt, or the error.")]
     problems: Annotated[list[str], doc("For outcome Invalid: the API server's validation errors.")]
@@ -204,8 +214,11 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
     equal_nodes: Annotated[list[str], doc("Tied candidates, among which kube-scheduler picks at random.")]
     victims: Annotated[
         list[EvictedPod],
-        doc("The victims on the nominated node, most important first. For a group, the victims on all nodes."),
+        doc("The direct victims of all replicas or of a pod group, most important first."),
     ]
+    pod_victims: Annotated[
+        list[EvictedPod] | None, doc("The victims of the evaluated pod alone. Null if they are the same.")
+    ] = None
     age_reference: Annotated[
         str | None, doc("The reference time for ages: the snapshot time, or else the latest pod start.")
     ]
@@ -232,11 +245,39 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
     replicas: Annotated[
         ReplicaPreemptions | None,
         doc(
-            "The result for all replicas of the workload, if this pod gets a node. Keys such as outcome and victims "
-            "are about this pod alone. For a workload in the cluster, null unless its pods preempt or stay pending."
+            "The result for all replicas of the workload, if this pod gets a node. "
+            "For a workload in the cluster, null unless its pods preempt or stay pending."
         ),
     ] = None
     together: Annotated[ReplicaPreemptions | None, TOGETHER_DOC] = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if self.pod_outcome is None:  # a stored report keeps its outcome
+            return
+        outcome = self.pod_outcome
+        if outcome in ("Scheduled", "Preempts"):
+            if self.verdict == "no":
+                outcome = failing_outcome(self)
+            elif self.victims:
+                outcome = "Preempts"
+        force_setattr(self, "outcome", outcome)
+
+    @property
+    def evaluated_outcome(self) -> OutcomeName:
+        """The outcome of the evaluated pod alone."""
+        return self.pod_outcome or self.outcome
+
+    @property
+    def evaluated_victims(self) -> list[EvictedPod]:
+        """The victims of the evaluated pod alone."""
+        return self.victims if self.pod_victims is None else self.pod_victims
+
+    @property
+    def shortage(self) -> ReplicaPreemptions | None:
+        """The attempt with all pods, if the verdict is no because of it."""
+        fits = (fit for fit in (self.replicas, self.together) if fit and fit.finding)
+        return next(fits, None) if self.blocked_workloads else None
 
     @property
     def displaced(self) -> list[Displaced]:
@@ -248,7 +289,7 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def preempts(self) -> bool:
         """Whether this pod or another replica needs preemption."""
-        return self.outcome == "Preempts" or bool(self.displaced)
+        return self.evaluated_outcome == "Preempts" or bool(self.displaced)
 
     def brief(self) -> Preemption:
         """Return a copy without per-node capacity."""
@@ -258,7 +299,7 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
         """See `Report.figures`."""
         victims = [victim.full_name for victim in walk_victims(self.displaced)]
         node = self.nominated_node or self.selected_node
-        figures = pod_figures(self, node, victims or [victim.full_name for victim in self.victims])
+        figures = pod_figures(self, node, victims or [victim.full_name for victim in self.evaluated_victims])
         if self.together is None and (fit := self.replicas) is not None and not fit.nodes:  # a report before 0.12
             nodes = [*figures.nodes, *(preemptor.node for preemptor in fit.preemptors)]
             return AnswerSummary.of_pods(figures.wanted, figures.scheduled, figures.victims, nodes)
@@ -266,8 +307,8 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
-        return pod_answer(self.outcome, self.cluster)
+        return pod_answer(self.evaluated_outcome, self.cluster)
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
-        return [pod_failure(self.outcome, self.event or self.message, self.pod, self.blocked_by)]
+        return [pod_failure(self.evaluated_outcome, self.event or self.message, self.pod, self.blocked_by)]

@@ -40,7 +40,12 @@ _SHORT_OUTCOMES: Final = {
 def verdict(report: Preemption) -> str:
     """Return the headline."""
     pdbs = sorted(
-        {f"{victim.namespace}/{pdb.name}" for victim in report.victims for pdb in victim.budgets if pdb.violated}
+        {
+            f"{victim.namespace}/{pdb.name}"
+            for victim in report.evaluated_victims
+            for pdb in victim.budgets
+            if pdb.violated
+        }
     )
     text = _running_pod_text(report) if is_about_running_pod(report) else _outcome_text(report)
     if not pdbs:
@@ -72,21 +77,23 @@ def first_pod_text(report: Preemption) -> str:
         title = f"Without the other pods, {report.pod.full_name}"
     else:
         title = "One more pod by itself" if report.pod.workload.from_cluster else "The first pod by itself"
-    outcome = f"after {_preempting_text(report)}" if report.outcome == "Preempts" else f"on {report.selected_node}"
+    outcome = (
+        f"after {_preempting_text(report)}" if report.evaluated_outcome == "Preempts" else f"on {report.selected_node}"
+    )
     return f"{title} fits {outcome}."
 
 
 def is_about_running_pod(report: Preemption) -> bool:
     """Return whether a pod already has a node, and would get one again."""
     is_running = report.pod.exists and report.pod.running_on is not None
-    return is_running and not report.resize and report.outcome in ("Scheduled", "Preempts")
+    return is_running and not report.resize and report.evaluated_outcome in ("Scheduled", "Preempts")
 
 
 def _running_pod_text(report: Preemption) -> str:
     state = f"{report.pod.full_name} already runs on {report.pod.running_on}"
     if report.past_victims:
         state += f", after preempting {join_names(report.past_victims, 2)}"
-    if report.outcome == "Preempts":
+    if report.evaluated_outcome == "Preempts":
         return f"{state}. If it were recreated, it would fit after {_preempting_text(report)}"
     return state
 
@@ -95,7 +102,7 @@ def _outcome_text(report: Preemption) -> str:
     title = as_sentence(pod_title(report.pod)).removesuffix(".")
     is_plural = bool(report.pod.equal_pods)
     fit_verb = "each fit" if is_plural else "fits"
-    match report.outcome:
+    match report.evaluated_outcome:
         case "Scheduled" if report.resize:
             return f"{title} can be resized on {report.selected_node} without preemption"
         case "Preempts" if report.resize:
@@ -117,7 +124,7 @@ def _outcome_text(report: Preemption) -> str:
         case _ if report.group is not None and report.group.outcome == "Scheduled":
             return f"{title} is unschedulable; its group is scheduled without it and does not preempt"
         case _ if report.group is not None and report.group.outcome == "WaitingForPreemption":
-            victim_count_text = plural(len(report.victims), "pod")
+            victim_count_text = plural(len(report.evaluated_victims), "pod")
             return f"{title} has no node yet; its group is preempting {victim_count_text}"
         case _ if report.group is not None:
             return f"{title} is unschedulable with its group, and preemption does not help"
@@ -129,17 +136,17 @@ def _outcome_text(report: Preemption) -> str:
 
 
 def _group_verdict(report: Preemption) -> str:
-    if report.outcome == "Scheduled":
+    if report.evaluated_outcome == "Scheduled":
         return f"fits on {report.selected_node} with its group without preemption"
-    if not report.victims:
+    if not report.evaluated_victims:
         return f"waits for {report.nominated_node} with its group: pods there are still terminating"
-    victim_count = len(report.victims)
+    victim_count = len(report.evaluated_victims)
     condition_text = f"once {plural(victim_count, 'pod')} {_is_or_are(victim_count)} preempted"
     return f"fits on {report.nominated_node} with its group {condition_text}"
 
 
 def _preempting_text(report: Preemption) -> str:
-    victim_count = len(report.victims)
+    victim_count = len(report.evaluated_victims)
     if report.equal_nodes:
         return f"preempting {plural(victim_count, 'pod')} on one of {len(report.equal_nodes)} tied nodes"
     return f"preempting {plural(victim_count, 'pod')} on {report.nominated_node}"
@@ -244,7 +251,7 @@ def lasting_losses(reports: Sequence[Preemption]) -> Iterator[str]:
     victims = [victim for report in reports for victim in walk_victims(report.displaced)]
     lost = [victim.full_name for victim in victims if victim.fate == "Gone"]
     # The aftermath of a pod group is not simulated.
-    of_groups = (victim for report in reports if report.aftermath is None for victim in report.victims)
+    of_groups = (victim for report in reports if report.aftermath is None for victim in report.evaluated_victims)
     lost += [victim.full_name for victim in of_groups if not (victim.owner or victim.static or victim.terminating)]
     if lost := list(dict.fromkeys(lost)):
         yield f"{join_names(lost, 3)} {_is_or_are(len(lost))} deleted permanently (no controller)."
@@ -295,7 +302,7 @@ def notes(report: Preemption) -> list[tuple[str, str]]:
         note_text = f"{join_names(victims_keeping_claims)} {be_verb} evaluated with the old volumes or devices"
         note_rows.append(("note", f"{note_text}, which may tie {pronoun} to the old node"))
     note_rows += [] if report.resize else pod_notes(report.pod)
-    if report.event and report.outcome not in ("Preempts", "Scheduled"):
+    if report.event and report.evaluated_outcome not in ("Preempts", "Scheduled"):
         note_rows.append(("event", report.event))
     return note_rows
 

@@ -49,7 +49,7 @@ def preemption_summary(
     if first.replicas is not None and all(_is_covered_by(first, report) for report in reports):
         return document(first, context)
     if first.group is not None and all(report.group == first.group for report in reports):
-        failing = [report for report in reversed(reports) if report.outcome == "Unschedulable"]
+        failing = [report for report in reversed(reports) if report.evaluated_outcome == "Unschedulable"]
         return document(min(failing, key=lambda report: not report.fixes, default=first), context)
     worst_first = sorted(
         reports, key=lambda report: (report.verdict != "no", report.simulated_answer() == "yes", -report.pod.count)
@@ -90,7 +90,7 @@ def _as_applied_together(report: Preemption) -> Preemption:
     """Return a report with only the victims that its workload has if all manifests are applied at once."""
     if report.together is None:
         return report
-    return replace(report, outcome="Scheduled", replicas=report.together, victims=[], aftermath=None)
+    return replace(report, pod_outcome="Scheduled", replicas=report.together, pod_victims=[], aftermath=None)
 
 
 def _as_overview(
@@ -130,7 +130,9 @@ def _total_text(reports: Sequence[Preemption]) -> str:
         return _workloads_text(reports)
 
     def pod_count(outcome: str) -> int:
-        return sum(report.pod.count for report in reports if report.outcome == outcome and report.verdict != "no")
+        return sum(
+            report.pod.count for report in reports if report.evaluated_outcome == outcome and report.verdict != "no"
+        )
 
     text = schedulable_count_text(pod_count("Scheduled"), sum(report.pod.count for report in reports))
     return f"{text}, {pod_count('Preempts')} more with preemption" if pod_count("Preempts") else text
@@ -147,7 +149,7 @@ def _workloads_text(reports: Sequence[Preemption]) -> str:
 
 def _fits_fully(report: Preemption) -> bool:
     is_short = report.replicas is not None and report.replicas.fitting < report.replicas.wanted
-    return report.outcome in ("Scheduled", "Preempts") and report.verdict != "no" and not is_short
+    return report.evaluated_outcome in ("Scheduled", "Preempts") and report.verdict != "no" and not is_short
 
 
 def _losses(preempting: Sequence[Preemption]) -> Iterator[str]:
@@ -160,7 +162,7 @@ def _losses(preempting: Sequence[Preemption]) -> Iterator[str]:
 def _preemptions_table(preempting: Sequence[Preemption]) -> Table:
     rows = []
     for report in preempting:
-        names = [pod.full_name for pod in report.victims]
+        names = [pod.full_name for pod in report.evaluated_victims]
         nodes = [report.nominated_node or ""]
         if report.replicas is not None and (victims := report.replicas.victims):
             names = [victim.full_name for victim in victims]

@@ -15,6 +15,7 @@ from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.explain.pod_states import pod_state, pod_title
 from kschedctl.reports.explain.sentences import unevaluated_replicas
 from kschedctl.reports.explain.single_pod import unevaluated_failures
+from kschedctl.reports.explain.together import shortage_state
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.preempt import sentences
@@ -34,7 +35,9 @@ def preempt_subject(report: Preemption) -> ScreenSubject:
         is_qualified=report.preempts,
         failures=unevaluated_failures(report),
     )
-    if report.replicas is not None:
+    if report.shortage is not None:
+        subject = with_kueue_subject(replace(subject, evidence=[]), report.kueue)
+    elif report.replicas is not None:
         subject = with_kueue_subject(_with_all_replicas(subject, report, report.replicas), report.kueue)
     else:
         subject = with_new_nodes_subject(with_kueue_subject(subject, report.kueue), report.cluster)
@@ -70,7 +73,7 @@ def _with_all_replicas(subject: ScreenSubject, report: Preemption, replicas: Rep
 
 def without_stated_finding(answer: Answer, report: Preemption) -> Answer:
     """Leave out the finding that the headline on all replicas already states."""
-    if report.replicas is None:
+    if report.replicas is None or report.shortage is not None:
         return answer
     return replace(answer, caveats=[caveat for caveat in answer.caveats if caveat.code != report.replicas.finding])
 
@@ -86,16 +89,19 @@ def preempt_answer(report: Preemption) -> Answer:
 
 
 def _state(report: Preemption, entry: Blocked) -> str:
-    if report.resize and report.outcome == "Unschedulable":
+    if (fit := report.shortage) is not None:
+        state = shortage_state(report.pod, fit, is_joint=fit is report.together)
+        return f"{state}, even after preempting {format_names(fit.preempted_pods, 2)}" if fit.preempted_pods else state
+    if report.resize and report.evaluated_outcome == "Unschedulable":
         return sentences.verdict(report)
     state = pod_state(report.pod, report.cluster, entry)
-    has_tried = entry.stage == "schedule" and report.outcome == "Unschedulable" and report.eligible
+    has_tried = entry.stage == "schedule" and report.evaluated_outcome == "Unschedulable" and report.eligible
     return f"{state} even with preemption" if has_tried and report.group is None else state
 
 
 def _warnings(report: Preemption) -> Iterator[str]:
     if sentences.is_about_running_pod(report):
-        if report.outcome == "Scheduled":
+        if report.evaluated_outcome == "Scheduled":
             yield f"If it were recreated now, it would fit on {report.selected_node} and evict no other pod"
     elif report.pod.running_on and not report.pod.exists:
         yield f"It runs on {report.pod.running_on} now, and was evaluated as if it were recreated"
@@ -103,9 +109,13 @@ def _warnings(report: Preemption) -> Iterator[str]:
         yield from unevaluated_replicas(report.pod)
     if report.message == REASON_POLICY_NEVER:
         yield from filter(None, [never_preempts_text(report.cause)])
-    elif report.outcome == "Unschedulable" and report.group is not None and report.group.outcome == "Scheduled":
+    elif (
+        report.evaluated_outcome == "Unschedulable"
+        and report.group is not None
+        and report.group.outcome == "Scheduled"
+    ):
         yield "Its group is scheduled without it, and so does not preempt"
-    elif report.outcome == "Unschedulable" and report.message and not (report.eligible or report.group):
+    elif report.evaluated_outcome == "Unschedulable" and report.message and not (report.eligible or report.group):
         yield f"Preemption is not allowed: {report.message}"
     yield from sentences.lasting_losses([report])
     if (aftermath := report.aftermath) is not None and aftermath.placed_on is None:

@@ -32,7 +32,7 @@ def compare_explanations(
     """Compare two explanations of the same pod."""
     reports = [first_report, second_report]
     nodes = list(_differing_nodes(first_report, second_report))
-    outcomes = [report.outcome for report in reports]
+    outcomes = [report.evaluated_outcome for report in reports]
     selected_nodes = [report.selected_node for report in reports]
     events = [report.event.message if report.event else report.message for report in reports]
     is_same = not nodes and not api_differences and len({*outcomes}) == len({*selected_nodes}) == len({*events}) == 1

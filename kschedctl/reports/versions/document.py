@@ -121,7 +121,7 @@ def _explanation_headline(report: ExplanationVersions) -> str:
 def _outcome_text(version_report: Explanation) -> str:
     if version_report.scheduled:
         return f"is scheduled on {version_report.selected_node}"
-    return _OUTCOME_PHRASES[version_report.outcome]
+    return _OUTCOME_PHRASES[version_report.evaluated_outcome]
 
 
 def _node_tables(report: ExplanationVersions, registry: Registry) -> Iterator[Block]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from enum import StrEnum
 
 import numpy as np
@@ -124,11 +124,17 @@ def _pdb_charges_for_group(decision: Decision, group: GroupSummary) -> dict[int,
     """Return the PDB charges for a group's victims on all nodes."""
     if decision.framework is None or not group.victims:
         return {}
-    victim_names = set(group.victims)
-    cluster = decision.cluster
-    version_facts = decision.framework.version.facts
+    return pdb_charges_for(decision.cluster, set(group.victims), decision.framework.version.facts)
+
+
+def pdb_charges_for(
+    cluster: ClusterState, victim_names: Container[str], version_facts: VersionBehavior
+) -> dict[int, tuple[PdbCharge, ...]]:
+    """Return the PDB charges for victims on any nodes, by their ID and most important first."""
     pods = [pod.id for pod in cluster.pods.records if pod.full_name in victim_names and cluster.pods.node[pod.id] >= 0]
-    victims = sort_by_importance(cluster, ranked_victims(np.array(pods), np.zeros(len(pods), np.int64)), version_facts)
+    victims = sort_by_importance(
+        cluster, ranked_victims(np.array(pods, np.int64), np.zeros(len(pods), np.int64)), version_facts
+    )
     pdb_charges = _pdb_charges(cluster, victims, version_facts)
     return {pod: pdb_charges.get(pod, ()) for pod in victims.pods.tolist()}
 

@@ -200,10 +200,10 @@ def test_manifest_pod_replaces_running_pod_with_same_name(run, tmp_path):
     assert run("explain", "-", "-c", cluster, stdin=(POD % "c").encode()).code == 1
 
 
-def test_each_pod_is_evaluated_independently(run, tmp_path):
+def test_pods_of_a_file_share_the_nodes(run, tmp_path):
     cluster = write_cluster(tmp_path, "n1", pods=[("a", "n1")])
     result = run("explain", "-", "-c", cluster, "-o", "name", stdin=(POD % "b" + POD % "c").encode())
-    assert (result.code, result.out) == (0, "n1\nn1\n")
+    assert (result.code, result.out) == (1, "n1\n<none>\n")
 
 
 def test_priority_class_in_manifest_applies_to_pod(run, tmp_path):
@@ -241,8 +241,8 @@ spec:
 
 def test_all_pending_pods_are_explained_by_default(run, tmp_path):
     cluster = write_cluster(tmp_path, "n1", pods=[("a", "n1")], more=POD % "b" + POD % "c")
-    result = run("explain", "-c", cluster, "-q")
-    assert (result.code, result.out) == (0, "✓ default/b and 1 equivalent pod can each be scheduled on n1\n")
+    result = run("explain", "-c", cluster, "-o", "json")
+    assert (result.code, json.loads(result.out)["pod"]["equalPods"]) == (1, ["c"])
     assert run("explain", "-c", cluster, "-n", "shop").code == 2
 
 

@@ -1,4 +1,4 @@
-"""`explain` starts from the pods that exist, and keeps the exit codes for the one that it evaluates."""
+"""`explain` starts from the pods that exist."""
 
 from pathlib import Path
 
@@ -106,8 +106,8 @@ def test_no_restart_is_advised_that_would_not_help(objects):
 def test_workload_without_headroom_asks_for_nothing_unless_a_replacement_fails(objects, is_healthy):
     code, report, screen = run(WEB, [*NODES, *objects])
 
-    assert (code, report["verdict"], report["running"]["lacksOnlyHeadroom"]) == (1, "no", is_healthy)
-    assert (screen[0], "Next step" in screen) == (("!", False) if is_healthy else ("✗", True))
+    assert (code, report["running"]["lacksOnlyHeadroom"]) == (0 if is_healthy else 1, is_healthy)
+    assert (screen[0], "Next step" in screen) == (("✓", False) if is_healthy else ("✗", True))
     assert "2 of 2 pods ready" in screen
 
 
@@ -132,11 +132,11 @@ MANIFESTS = {
 
 
 @pytest.mark.parametrize("kind", MANIFESTS)
-@pytest.mark.parametrize(("count", "verdict"), [(4, "yes"), (6, "unknown")])
+@pytest.mark.parametrize(("count", "verdict"), [(4, "yes"), (6, "no")])
 def test_manifest_counts_the_replicas_that_fit(kind, count, verdict):
     code, report, _ = run("explain --no-fixes", [*NODES, *BACKGROUND], *MANIFESTS[kind](count))
 
-    assert (code, report["outcome"], report["verdict"]) == (0, "Scheduled", verdict)
+    assert (code, report["podOutcome"], report["verdict"]) == (int(verdict == "no"), "Scheduled", verdict)
     assert (report["replicas"]["fitting"], report["replicas"]["wanted"]) == (4, count)
 
 
@@ -146,15 +146,15 @@ def test_workloads_of_one_file_are_counted_together():
     release = [m.deployment(name, count, m.pod_spec(1500)) for name, count in [("a", 4), ("b", 4), ("c", 5)]]
     code, report, screen = run("explain --no-fixes", [*NODES, *BACKGROUND], *release)
 
-    assert (code, [item["verdict"] for item in report["items"]]) == (2, ["yes", "unknown", "unknown"])
-    assert screen.startswith("! Together, 4 of 13 pods")
+    assert (code, [item["verdict"] for item in report["items"]]) == (1, ["yes", "no", "no"])
+    assert (report["summary"]["scheduled"], report["summary"]["wanted"], screen[0]) == (4, 13, "✗")
 
 
-def test_replicas_that_preempt_are_no_firm_yes():
+def test_replicas_that_preempt_fail():
     cluster = [*NODES, m.priority_class("high", 100), *placed(["a1"], m.pod_spec(3000), "other")]
     report = run("explain", cluster, m.deployment("web", 2, m.pod_spec(3000, priorityClassName="high")))[1]
 
-    assert (report["verdict"], report["replicas"]["preempted"]) == ("unknown", 1)
+    assert (report["verdict"], report["replicas"]["preempted"]) == ("no", 1)
 
 
 def with_disk():
@@ -170,14 +170,14 @@ def test_single_replica_with_a_disk_is_healthy():
     cluster, spec = with_disk()
     code, report, screen = run(WEB, [*cluster, *placed(["a1"], spec)])
 
-    assert (code, report["running"]["lacksOnlyHeadroom"], "Next step" in screen) == (1, True, False)
+    assert (code, report["running"]["lacksOnlyHeadroom"], "Next step" in screen) == (0, True, False)
 
 
-def test_replicas_that_cannot_share_their_disk_are_no_firm_yes():
+def test_replicas_that_cannot_share_their_disk_fail():
     cluster, spec = with_disk()
     code, report, _ = run("explain", cluster, m.deployment("web", 2, spec))
 
-    assert (code, report["verdict"], report["replicas"]["fitting"]) == (0, "unknown", 1)
+    assert (code, report["verdict"], report["replicas"]["fitting"]) == (1, "no", 1)
     assert run("explain", cluster, m.deployment("web", 1, spec))[1]["verdict"] == "yes"
 
 
@@ -319,7 +319,7 @@ def test_manifest_notes_replicas_that_share_a_new_volume():
 
     exit_code, report, _ = run("explain", cluster, CLAIM, m.deployment("web", 2, PLAIN | MOUNT))
 
-    assert (exit_code, "new-pvc-shared" in codes(report)) == (0, True)
+    assert (exit_code, "new-pvc-shared" in codes(report)) == (2, True)
 
 
 def test_failed_pod_gets_its_own_message_and_a_command():

@@ -83,5 +83,5 @@ def test_extra_member_of_scheduled_group_does_not_preempt(run, tmp_path):
 def test_each_member_reports_all_victims_in_1_36(run, gates, outcomes):
     on = f"GenericWorkload=true,GangScheduling=true{gates}"
     result = answers(run, *gang("preempts"), "--kubernetes-version", "1.36", "--feature-gates", on)
-    assert {item["outcome"] for item in result} == outcomes
-    assert {tuple(victim["name"] for victim in item["victims"]) for item in result} == {("batch-0", "batch-1")}
+    assert {item["podOutcome"] for item in result} == outcomes
+    assert {tuple(victim["name"] for victim in item["podVictims"]) for item in result} == {("batch-0", "batch-1")}

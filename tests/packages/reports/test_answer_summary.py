@@ -61,13 +61,11 @@ def test_every_view_names_the_victim_of_two_workloads(command, flags):
     [lambda cpu: release(1, 1, 1, cpu=cpu), lambda cpu: [m.pod(name, m.pod_spec(cpu)) for name in "abc"]],
     ids=["deployments", "pods"],
 )
-@pytest.mark.usefixtures("certain_answers")
-def test_workloads_that_fit_only_alone_are_uncertain(command, build):
+def test_workloads_that_fit_only_alone_fail(command, build):
     tight = ask(command, build(3000))
 
-    assert (tight.exit_code, tight.report["verdict"], counts(tight)) == (0, "unknown", (3, 1, 2))
-    assert "1 of 3 pods" in tight.report["summary"]["headline"]
-    assert ask(command, build(3000)).exit_code == 2
+    assert (tight.exit_code, tight.report["verdict"], counts(tight)) == (1, "no", (3, 1, 2))
+    assert "2 pods" in tight.report["summary"]["headline"]
     assert ask(command, build(3000), "--allow-caveat=replicas-do-not-fit").exit_code == 0
 
     healthy = ask(command, build(1000))
@@ -75,10 +73,10 @@ def test_workloads_that_fit_only_alone_are_uncertain(command, build):
 
 
 @pytest.mark.parametrize("command", POD_COMMANDS)
-def test_workloads_that_exceed_a_quota_only_together_are_uncertain(command):
+def test_workloads_that_exceed_a_quota_only_together_fail(command):
     result = ask(command, release(1, 1, cpu=100), cluster=[*CLUSTER, m.quota({"pods": "2"})])
 
-    assert (result.report["verdict"], counts(result)) == ("unknown", (2, 1, 1))
+    assert (result.report["verdict"], counts(result)) == ("no", (2, 1, 1))
 
 
 @pytest.mark.parametrize("command", COMMANDS)

@@ -22,9 +22,9 @@ REPLICAS_END_TOGETHER = register(
 REPLICAS_DO_NOT_FIT = register(
     "replicas-do-not-fit",
     Stage.SCHEDULE,
-    Weight.UNKNOWN,
-    "`explain` or `preempt` schedules the first replica of a workload, but not all, or not with the other workloads "
-    "of the manifests. In `explain`, also if others fit only by preemption.",
+    Weight.BLOCKER,
+    "In `explain` or `preempt`, a pod fits alone, but not with the other pods in question. In `explain`, also if they "
+    "fit only by preemption. It is an unknown if they cannot be simulated together.",
     "not all replicas of {} fit",
     "Lower the replicas, or make room for them",
     excuse=Excuse.SHARED,

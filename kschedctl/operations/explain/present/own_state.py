@@ -35,7 +35,7 @@ def with_pod_state(report: Explanation, cluster: Cluster, pod: Pod, shortfall: S
     from kschedctl.operations.shared.diagnosis import blocked
 
     # kube-scheduler skips a terminating pod, which says nothing about a new one.
-    if_recreated = [] if report.outcome == "Terminating" else report.blocked_workloads
+    if_recreated = [] if report.evaluated_outcome == "Terminating" else report.blocked_workloads
     state = replace(state, name="failed" if pod.is_terminal else "stuck", blocked_by=blocked_by(shortfall.reason))
     report = replace(report, state=state, records=[record_report(shortfall.record)] if shortfall.record else [])
     entry = cause_of_reason(shortfall.reason, shortfall.workload).entry(1, pod)

@@ -1,11 +1,9 @@
-"""Add to the report on a workload's first pod how many of its replicas fit.
-
-Scripts rely on the exit code for the first pod. So replicas that do not fit are an unknown, not a blocker.
-"""
+"""Add to the report on a workload's first pod how many of its replicas fit."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
 from functools import cache
 from typing import Final
 
@@ -18,12 +16,15 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, repli
 from kschedctl.control_plane.workloads.limits import TooManyPodsError
 from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.diagnosis.findings.checks.decisions import bound_without_requests
 from kschedctl.diagnosis.findings.checks.placement import REPLICAS_DO_NOT_FIT
 from kschedctl.diagnosis.findings.checks.volumes import NEW_PVC_SHARED
+from kschedctl.diagnosis.findings.finding import Weight
 from kschedctl.diagnosis.findings.subjects import ClusterInput, NodeAutoscaling, SettledCluster
 from kschedctl.errors import EndlessError, UnrecordedCallError, UnsupportedError
 from kschedctl.objects.pod import Pod
+from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.cause.build import blocked_report
@@ -31,7 +32,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.present import replica_fit_text
 from kschedctl.reports.explain.present_model import ReplicaFit
 from kschedctl.reports.fixes.model import FixReport
-from kschedctl.reports.model import BlockedCause, Caveat, ClusterSummary
+from kschedctl.reports.model import Blocked, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.pods.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.pods.tracked_pod import pod_count
@@ -52,19 +53,21 @@ class ReplicaTrial(Struct, frozen=True):
         summary: The report's cluster section, with the findings on all replicas.
         fit: How many fit. None if they cannot be simulated, or if the first pod says all.
         result: The simulation behind `fit`.
+        blocked: The workloads that fail only in it.
     """
 
     summary: ClusterSummary
     fit: ReplicaFit | None = None
     result: SimulationResult | None = None
+    blocked: Sequence[Blocked] = ()
 
 
 def with_replica_fit(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
     """Schedule all pods of the workload whose first pod fits."""
     trial = try_replicas(request, workload_of_pod(report.pod), report.cluster, may_preempt=False)
-    report = replace(report, replicas=trial.fit, cluster=trial.summary)
+    report = replace(report, replicas=trial.fit, cluster=trial.summary, blocked_workloads=list(trial.blocked))
     needs_fixes = with_fixes and trial.fit is not None and trial.fit.cause is not None
-    return replace(report, fixes=fixes_for_replicas(request)) if needs_fixes else report
+    return replace(report, fixes=fixes_for_replicas([request])) if needs_fixes else report
 
 
 def try_replicas(
@@ -72,7 +75,7 @@ def try_replicas(
 ) -> ReplicaTrial:
     """Schedule the pods of a manifest, or those that a workload of the cluster lacks.
 
-    Replicas that stay pending are an unknown. So are their victims, unless they `may_preempt`.
+    Replicas that stay pending are a blocker. So are their victims, unless they `may_preempt`.
     """
     cluster = request.loaded_cluster
     try:
@@ -85,6 +88,10 @@ def try_replicas(
         return ReplicaTrial(summary)
     if request.is_from_cluster and all_fit and not replicas.preempted:
         return ReplicaTrial(summary)
+    if request.is_from_cluster:  # its report stands for only some pods of the workload
+        names = {pod.full_name for pod in (request.pod, *request.equivalent_pods)}
+        nodes = (pod.node for pod in result.tasks if pod.node and pod.was_pending and pod.name in names)
+        replicas = replace(replicas, pods_by_node=counted_nodes(nodes))
     # What holds for all replicas replaces the same note on the first one.
     notes = _request_notes(request, result, key)
     kept = [caveat for caveat in summary.caveats if all(caveat.code != note.code for note in notes)]
@@ -95,15 +102,32 @@ def try_replicas(
     if all_fit and (may_preempt or not replicas.preempted):
         doubts = [caveat for caveat in _attachment_caveats(request, result, key) if not caveat.blocks]
         return ReplicaTrial(with_caveats(summary, *doubts), replicas, result)
-    cause = None if all_fit else shortage_cause(request, result, key)
-    replicas = replace(replicas, cause=cause, finding=REPLICAS_DO_NOT_FIT.id)
-    finding = REPLICAS_DO_NOT_FIT.finding(
-        replica_fit_text(key.full_name, replicas),
-        [key],
-        place=request.source_location,
-        evidence=cause.evidence if cause else (),
-    )
-    return ReplicaTrial(with_caveats(summary, caveat_of(finding, cluster.allowed_caveats)), replicas, result)
+    entries = [] if all_fit else [shortage_entry(request, result, key)]
+    replicas = replace(replicas, cause=entries[0].cause if entries else None)
+    text = replica_fit_text(key.full_name, replicas)
+    return failed_trial(ReplicaTrial(summary, replicas, result, entries), request, key, text)
+
+
+def failed_trial(trial: ReplicaTrial, request: PodEvaluationRequest, key: WorkloadKey, text: str) -> ReplicaTrial:
+    """Add the blocker to a trial in which pods stay pending, or else fit only by preemption."""
+    from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads  # only a failure needs these
+    from kschedctl.operations.shared.diagnosis.blocked import blocked_by_finding, blocked_cluster
+
+    assert trial.fit is not None
+    cluster = request.loaded_cluster
+    keys = [key_of_named(entry.workload) for entry in trial.blocked] or [key]
+    location = None if request.is_from_cluster else request.source_location
+    evidence = trial.fit.cause.evidence if trial.fit.cause else ()
+    finding = REPLICAS_DO_NOT_FIT.finding(text, keys, place=location, blocks=keys, evidence=evidence)
+    caveat = caveat_of(finding, cluster.allowed_caveats)
+    entries = trial.blocked
+    if entries:  # the screen states a finding once if a cause has the same reason
+        caveat = replace(caveat, reason=entries[0].cause.reason) if caveat.blocks else caveat
+    else:
+        found = blocked_workloads([blocked_by_finding(caveat, key)], blocked_cluster(cluster, trial.result))
+        entries = list(map(blocked_report, found))
+    fit = replace(trial.fit, finding=REPLICAS_DO_NOT_FIT.id)
+    return ReplicaTrial(with_caveats(trial.summary, caveat), fit, trial.result, entries)
 
 
 def with_all_blocked_nodes(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
@@ -118,24 +142,26 @@ def with_all_blocked_nodes(report: Explanation, request: PodEvaluationRequest, *
         return report
     entries = [replace(entry, pods=pending_count) for entry in report.blocked_workloads[:1]]
     report = replace(report, blocked_workloads=[*entries, *report.blocked_workloads[1:]])
-    return replace(report, fixes=fixes_for_replicas(request)) if with_fixes and not report.fixes else report
+    return replace(report, fixes=fixes_for_replicas([request])) if with_fixes and not report.fixes else report
 
 
 def _with_unsimulated_replicas(
     summary: ClusterSummary, request: PodEvaluationRequest, key: WorkloadKey, reason: str
 ) -> ClusterSummary:
     message = f"the other replicas of {key.full_name} cannot be simulated: {reason}"
-    caveat = caveat_of(REPLICAS_DO_NOT_FIT.finding(message, [key]), request.loaded_cluster.allowed_caveats)
+    caveat = caveat_of(
+        REPLICAS_DO_NOT_FIT.finding(message, [key], weight=Weight.UNKNOWN), request.loaded_cluster.allowed_caveats
+    )
     return with_caveats(summary, caveat)
 
 
-def fixes_for_replicas(request: PodEvaluationRequest) -> list[FixReport]:
+def fixes_for_replicas(requests: Sequence[PodEvaluationRequest]) -> list[FixReport]:
     """Search for the changes with which all replicas fit."""
     from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all  # only the search for fixes needs these
     from kschedctl.reports.fixes.build import fix_report
 
     with fix_errors():
-        return [fix_report(fix) for fix in fixes_for_all(request.loaded_cluster, [request])]
+        return [fix_report(fix) for fix in fixes_for_all(requests[0].loaded_cluster, requests)]
     return []
 
 
@@ -182,6 +208,11 @@ def _simulate(request: PodEvaluationRequest, keys: Collection[WorkloadKey]) -> S
     )
     if request.is_from_cluster:  # resuming a CronJob would start another run
         spec = replace(spec, release=None, resumed=tuple(sorted(key for key in keys if key.kind != "CronJob")))
+    return simulate_quickly(cluster, spec)
+
+
+def simulate_quickly(cluster: Cluster, spec: SimulationSpec) -> SimulationResult:
+    """Run a simulation that keeps details only about the pods that fail."""
     options = replace(cluster.options, every_failure=False, score_single=False, reuse=True, timings=None)
     return simulate(cluster.session, options, spec, inspector=_lazy_inspector)
 
@@ -204,7 +235,9 @@ def _lazy_inspector(_: Session) -> DecisionInspector:
 def count_replicas(result: SimulationResult, key: WorkloadKey) -> ReplicaFit:
     """Count the pods of one workload, with the victims and the new nodes of the whole simulation."""
     lacking = pod_count(pod for pod in result.unscheduled if pod.workload == key)
-    fitting = int(not lacking) if key.kind == "Pod" else len(bound_pods(result.api_state, key))
+    bound = bound_pods(result.api_state, key)
+    new_placements = [pod.node for pod in result.tasks if pod.workload == key and pod.node]
+    fitting = int(not lacking) if key.kind == "Pod" else len(bound)
     wanted = fitting + lacking
     fitting -= sum(pod.workload == key for pod in blocked_by_volumes(result.session, result.tasks))
     workload = result.api_state.ownership.workload(key)
@@ -221,8 +254,14 @@ def count_replicas(result: SimulationResult, key: WorkloadKey) -> ReplicaFit:
         preempted_pods=[
             eviction.record.full_name for eviction in result.evictions if not eviction.was_scheduled_in_simulation
         ],
-        nodes=sorted({pod.node for pod in result.tasks if pod.workload == key and pod.node}),
+        nodes=sorted(set(new_placements)),
+        pods_by_node=counted_nodes(new_placements if key.kind == "Pod" else [pod.spec.node_name for pod in bound]),
     )
+
+
+def counted_nodes(nodes: Iterable[str]) -> dict[str, int]:
+    """Count the pods on each node, given the node of each pod."""
+    return dict(Counter(sorted(nodes)))
 
 
 def _request_notes(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> list[Caveat]:
@@ -242,16 +281,17 @@ def _attachment_caveats(request: PodEvaluationRequest, result: SimulationResult,
     return [caveat for caveat in caveats if caveat.code in (MULTI_ATTACH_RULE, NEW_PVC_SHARED.id)]
 
 
-def shortage_cause(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> BlockedCause:
+def shortage_entry(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> Blocked:
     """Return why a workload lacks pods in a simulation."""
     from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads  # only a failure needs these
     from kschedctl.operations.shared.diagnosis.blocked import blocked_by_finding, blocked_cluster, blocked_in
     from kschedctl.operations.shared.inputs.inspectors import add_causes
+    from kschedctl.reports.facts.build import reports_with_facts
 
     cluster = request.loaded_cluster
     add_causes(result, cluster)
     own_entry = next((entry for entry in blocked_in(result) if entry.workload == key), None)
     if own_entry is None:  # all pods have nodes, so a volume keeps some from starting
         own_entry = blocked_by_finding(_attachment_caveats(request, result, key)[0], key)
-    entries = blocked_workloads([own_entry], blocked_cluster(cluster, result, request.release))
-    return blocked_report(entries[0]).cause
+    settled = blocked_cluster(cluster, result, request.release)
+    return reports_with_facts(blocked_workloads([own_entry], settled), settled)[0]

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.control_plane.admission.quota import missing_required_resources
-from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.control_plane.workloads.readiness import revision_of
@@ -17,11 +14,9 @@ from kschedctl.control_plane.workloads.stateful_set import creates_in_order
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.diagnosis.findings.subjects import ClusterInput
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.node import Node
 from kschedctl.objects.nodes.taint_roles import is_being_removed
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import ZONE
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.present.own_state import with_job_state
@@ -31,15 +26,9 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import BATCH_KINDS
 from kschedctl.reports.explain.present_model import HeldPod, RunningPods
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.simulation.pods.pod_start import MULTI_ATTACH_RULE
-from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.missing_pods import desired_count, unready_among
 from kschedctl.whatif.pod_distribution import bound_pods, uneven_distribution
-
-_HEADROOM_BLOCKERS: Final = {BlockCode.UNSCHEDULABLE, BlockCode.QUOTA, MULTI_ATTACH_RULE}
-"""What can stop a pod merely because it is one too many."""
 
 
 def with_running_pods(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
@@ -55,8 +44,6 @@ def with_running_pods(report: Explanation, request: PodEvaluationRequest, *, wit
         running = replace(running_pods(cluster.records.store, key), blocking_drain=_pods_blocking_drain(cluster, key))
         known[key, with_fixes] = _with_unevenness(running, cluster, key, with_fixes)
     running = known[key, with_fixes]
-    if report.verdict == "no" and request.workload is not None:
-        running = replace(running, lacks_only_headroom=_lacks_only_headroom(report, running, cluster, key))
     if request.workload is not None and running.desired:
         report = replace(
             report, surprises=[f"{running.ready}/{running.desired} pods are ready now", *report.surprises]
@@ -136,36 +123,3 @@ def _with_unevenness(running: RunningPods, cluster: Cluster, key: WorkloadKey, w
     from kschedctl.operations.explain.present.uneven import explain_unevenness  # most workloads are even
 
     return replace(running, uneven=explain_unevenness(cluster, key, distribution, with_fixes=with_fixes))
-
-
-def _lacks_only_headroom(report: Explanation, running: RunningPods, cluster: Cluster, key: WorkloadKey) -> bool:
-    """Return whether a workload is healthy although one more pod fails. It is not if a replacement would fail too."""
-    if not running.ready or running.unready or running.ready < (running.desired or 0) or key.kind == "DaemonSet":
-        return False
-    blockers = {finding.code for finding in report.findings if finding.blocks}
-    if not blockers <= _HEADROOM_BLOCKERS:
-        return False
-    if BlockCode.QUOTA in blockers and not _quotas_admit_replacement(
-        cluster, bound_pods(cluster.records.store, key)[0]
-    ):
-        return False
-    pods = [pod for pod in cluster.records.store.descendant_pods(key) if not pod.is_terminating]
-    record = cluster.session.find(key.namespace, pods[0].name)
-    if record is None or len(pods) > running.ready or cluster.transport is not None:
-        return False
-    with evaluate_pod(cluster.session, record) as decision:
-        return isinstance(decision, Decision) and decision.outcome is Outcome.SCHEDULED
-
-
-def _quotas_admit_replacement(cluster: Cluster, pod: Pod) -> bool:
-    """Return whether a running pod meets the quotas of its namespace, which may be newer than it is."""
-    for quota in cluster.records.store.all(ResourceQuota):
-        if quota.namespace != pod.namespace:
-            continue
-        used = cluster.session.quotas.used(quota)
-        is_overdrawn = any(
-            name in used and used[name] > parse_quantity(hard) for name, hard in quota.spec.hard.items()
-        )
-        if is_overdrawn or any(missing_required_resources(quota, pod.spec)):
-            return False
-    return True

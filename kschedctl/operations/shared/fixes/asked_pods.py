@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.rejection import AdmissionRejection
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
-from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
 from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
@@ -31,10 +30,8 @@ from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationReques
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES
 from kschedctl.reports.model import Caveat
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale
-from kschedctl.whatif.changes.object_changes import reference_key
+from kschedctl.whatif.changes.changes import Change, Delete, Scale
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
@@ -96,25 +93,7 @@ class AskedPods(Struct, frozen=True, dict=True):
     @cached_property
     def simulation(self) -> FailedSimulation:
         """The simulation that must pass."""
-        return FailedSimulation(
-            Question(self._simulate), lambda pod: pod.workload in self.workloads, own_problem=self._problem
-        )
-
-    def _simulate(self, session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
-        """Leave out the additional replica of a workload with pending pods, if a fix only adds nodes.
-
-        Those pods are then still pending when the command runs again, and it tries the additional one without them.
-        """
-        store = self.cluster.records.store
-
-        def stands_for_pending_pod(change: Change) -> bool:
-            pods = store.descendant_pods(reference_key(change.workload)) if isinstance(change, Scale) else ()
-            return any(not (pod.spec.node_name or pod.is_terminating) for pod in pods)
-
-        added = spec.changes[len(self.spec(store).changes) :]
-        if added and all(isinstance(change, AddNode) for change in added):
-            spec = replace(spec, changes=[change for change in spec.changes if not stands_for_pending_pod(change)])
-        return simulate(session, options, spec)
+        return FailedSimulation(Question(), lambda pod: pod.workload in self.workloads, own_problem=self._problem)
 
     def _problem(self, result: SimulationResult) -> str:
         """A rival that stays pending neither fails the question nor hides a stuck rollout."""
@@ -139,7 +118,7 @@ class AskedPods(Struct, frozen=True, dict=True):
         return not isinstance(obj, (Pod, *WORKLOAD_TYPES)) or any(key in chain for chain in self._chains)
 
     def spec(self, store: Store) -> SimulationSpec:
-        """Let controllers continue their work, add the additional replicas, and recreate the running pods."""
+        """Let controllers continue their work, add a replica where none is pending, and recreate the running pods."""
         resumed = list(self.refused)
         changes = list[Change]()
         for request in self.requests:
@@ -151,7 +130,9 @@ class AskedPods(Struct, frozen=True, dict=True):
                 changes += [Delete(Reference("Pod", pod.namespace, pod.name).path)] if is_replaced else []
             elif workload is not None and workload.from_cluster:
                 key = WorkloadKey(workload.kind, workload.namespace, workload.name)
-                if isinstance(obj := store.ownership.workload(key), _SCALABLE):
+                pods = store.descendant_pods(key)
+                has_pending_pods = any(not (own.spec.node_name or own.is_terminating) for own in pods)
+                if isinstance(obj := store.ownership.workload(key), _SCALABLE) and not has_pending_pods:
                     changes.append(Scale(Reference(*key).path, (replica_count(obj) or 0) + 1))
         return SimulationSpec(
             manifests=list(filter(self.applies, self.release.objects)),
@@ -177,7 +158,7 @@ class AskedPods(Struct, frozen=True, dict=True):
     @cached_property
     def _caveats_without_fix(self) -> list[Caveat]:
         cluster = self.cluster
-        result = self._simulate(cluster.session, trial_options(cluster.options), self.spec(cluster.records.store))
+        result = simulate(cluster.session, trial_options(cluster.options), self.spec(cluster.records.store))
         return [*cluster.summary.caveats, *self._findings(result, self.release)]
 
     def _findings(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:

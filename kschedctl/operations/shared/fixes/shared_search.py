@@ -66,7 +66,12 @@ def _with_equal_causes(requests: Sequence[PodEvaluationRequest], explain: Explai
 
 def _lacks_only_a_node(report: Explanation) -> bool:
     """Pod groups, preemptors and pods that wait for an autoscaler or another workload have their own steps."""
-    if report.outcome != "Unschedulable" or report.group or report.needs_preemption or report.cluster.scale_up:
+    if (
+        report.evaluated_outcome != "Unschedulable"
+        or report.group
+        or report.needs_preemption
+        or report.cluster.scale_up
+    ):
         return False
     return [(entry.stage, entry.root) for entry in report.blocked_workloads] == [("schedule", None)]
 

@@ -18,6 +18,7 @@ from kschedctl.operations.shared.inputs.inspectors import newly_unschedulable_no
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.whatif.changes.change_text import describe_change
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Patch, Prioritize
 from kschedctl.whatif.changes.manifest_edits import manifest_edits, without_manifest_targets
 from kschedctl.whatif.changes.object_changes import DefinitionPatch, cluster_changes, manifest_index, with_patches
@@ -30,7 +31,7 @@ _NO_RELEASE: Final = ManifestSet()
 
 def with_change_groups_applied(
     cluster: Cluster,
-    groups: Sequence[tuple[Sequence[Change], Sequence[str]]],
+    groups: Sequence[tuple[Sequence[Change], Sequence[str] | None]],
     *,
     may_target_manifests: bool,
     manifests: Sequence[TopLevel],
@@ -53,7 +54,7 @@ def with_change_groups_applied(
             changes = []
             texts = []
         changes = [*changes, *own_changes]
-        texts = [*texts, *own_texts]
+        texts = [*texts, *(map(describe_change, own_changes) if own_texts is None else own_texts)]
         cluster = with_changes_applied(
             before,
             changes,

@@ -101,6 +101,7 @@ class PodEvaluationRequest(Struct, frozen=True):
         statuses: How many pods the workloads of these pods have, if the question is about workloads.
         pending_workloads: If it stands for all pending pods of its workload, the workloads with such a request.
         listed_in: The list of pending pods that it is from.
+        is_spare: Whether it is one more pod than its workload needs, so that a lack of room is no failure.
     """
 
     cluster: Cluster
@@ -118,6 +119,7 @@ class PodEvaluationRequest(Struct, frozen=True):
     statuses: Sequence[WorkloadProgress] = ()
     pending_workloads: frozenset[WorkloadKey] = frozenset()
     listed_in: PendingList | None = None
+    is_spare: bool = False
 
     @property
     def owner(self) -> WorkloadKey:

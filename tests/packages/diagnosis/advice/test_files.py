@@ -10,7 +10,7 @@ import pytest
 from kschedctl import Cluster
 from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS
 from kschedctl.objects.patches.json_patch import apply_patch
-from kschedctl.operations.explain.api import explain_request
+from kschedctl.operations.explain.single_pod import explain_request
 from kschedctl.operations.shared.inputs.pod_selection import request_for_existing, requests_from_manifests
 from tests.support.builders import node, pod
 from tests.support.report_fixes import added_nodes

@@ -17,7 +17,8 @@ from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS
 from kschedctl.errors import ConfigurationError
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain.api import explain, explain_request
+from kschedctl.operations.explain.api import explain
+from kschedctl.operations.explain.single_pod import explain_request
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.operations.shared.inputs.pod_selection import requests_from_manifests
 from kschedctl.writers.formats import DisplayOptions, Format
