@@ -307,7 +307,8 @@ SCHEDULER = [
     turns_on("--extender-recording out.jsonl", wrote_file, f"{EXTENDER} --allow-extenders"),
     turns_on("--extender-recording out.jsonl", wrote_file, f"{EXTENDER} --allow-extenders -j 1", only="sweep"),
     refuses("--extender-recording -", only="mcp"),
-    unblocks("--autoscale", "-c autoscaled.json"),
+    blocks("--no-autoscale", "-c autoscaled.json", only="drain,gate,simulate"),
+    blocks("--no-autoscale", "-c autoscaled.json --autoscale"),
     blocks("--instance-types tiny-types.json", "-c autoscaled.json --autoscale"),
     unblocks("--node-groups groups.json", "-c full.json --autoscale"),
     Effect("--jobs 2", received("jobs"), None, 2, RACE, question="-f racing.json"),
@@ -464,7 +465,7 @@ WITHOUT_EFFECT = {
     ("compare", "--no-fixes"),
     ("sweep", "--no-fixes"),
     # It always counts the autoscalers.
-    ("check", "--autoscale"),
+    ("check", "--no-autoscale"),
     # It always counts the pending pods.
     ("capacity", "--pending"),
     # Its output has no color.
