@@ -14,11 +14,13 @@ from kschedctl.control_plane.apiserver.apply_method import ApplyMethod, ApplyMet
 from kschedctl.control_plane.apiserver.invalid_merges import unusable_values
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet, with_marks_of
-from kschedctl.control_plane.workloads.merge.documents import Merge, merge_documents
+from kschedctl.control_plane.workloads.merge.documents import Doubt, Merge, merge_documents
 from kschedctl.control_plane.workloads.merge.history import ApplyHistory, PreviousManifest, Strategy, apply_history
+from kschedctl.control_plane.workloads.merge.unfinished_rollouts import earlier_replica_set
 from kschedctl.control_plane.workloads.release import Release
+from kschedctl.control_plane.workloads.replica_sets import with_changed_template
 from kschedctl.control_plane.workloads.workload import key_of
-from kschedctl.objects.apps import Job
+from kschedctl.objects.apps import Deployment, Job, ReplicaSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import FieldOwnership, TopLevel
@@ -28,7 +30,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.products.appliers import Applier
 from kschedctl.products.deploy_tools import DEPLOY_TOOLS, RELEASE_LABEL
-from kschedctl.sources.applied.applied_fields import mergeable_fields
+from kschedctl.sources.applied.applied_fields import mergeable_fields, unapplied_fields
 from kschedctl.sources.parsing.untyped_data import mapping_at
 from kschedctl.whatif.changes.decoding import decode_manifest
 from kschedctl.whatif.changes.known_fields import known_document
@@ -46,13 +48,13 @@ _TOOL_LABELS: Final = frozenset(
 
 
 def with_merges(
-    release: ManifestSet, live_objects: Iterable[TopLevel], previous: ManifestSet | None, *, is_stored: bool = False
+    release: ManifestSet, live_objects: Sequence[TopLevel], previous: ManifestSet | None, *, is_stored: bool = False
 ) -> ManifestSet:
     """Return a release with the merged objects, for those manifests whose deploy tool the input shows.
 
     Args:
         release: The manifests as written.
-        live_objects: The cluster's objects.
+        live_objects: The cluster's objects, with the ReplicaSets of the Deployments among them.
         previous: The revision that Helm upgrades, if it is known.
         is_stored: Whether that is Helm's own record, and not a base revision.
     """
@@ -60,6 +62,7 @@ def with_merges(
     methods = ApplyMethods(release, steps)
     documents = release.documents_by_id()
     previous_documents = _documents_by_key(previous) if previous else {}
+    replica_sets = [obj for obj in live_objects if isinstance(obj, ReplicaSet)]
     merges: dict[WorkloadKey, Merge] = {}
     edits: dict[WorkloadKey, Merge] = {}
     for manifest in steps.resources:
@@ -68,8 +71,10 @@ def with_merges(
         if live is None or written is None or type(live) is not type(manifest) or steps.recreates(manifest):
             continue
         key = key_of(manifest)
-        earlier = PreviousManifest(previous_documents[key], is_stored) if key in previous_documents else None
-        if merge := _merge_of(manifest, written, live, methods.possible_methods(manifest), earlier):
+        earlier = None
+        if key in previous_documents:
+            earlier = PreviousManifest(previous_documents[key], is_stored, is_of_chart=release.helm is not None)
+        if merge := _merge_of(manifest, written, live, methods.possible_methods(manifest), earlier, replica_sets):
             (edits if _is_edit(manifest, live) else merges)[key] = merge
     return with_results(replace(release, edits=edits), merges)
 
@@ -100,10 +105,12 @@ def _merge_of(
     live: TopLevel,
     methods: Sequence[ApplyMethod],
     previous: PreviousManifest | None = None,
+    replica_sets: Sequence[ReplicaSet] = (),
 ) -> Merge | None:
     """Return what the first of some methods makes of a live object, or None if the input does not show that."""
     ownership = live.metadata.kschedctl_ownership
-    if isinstance(live, _NEVER_MERGED) or not (ownership or (previous and previous.is_stored)):
+    is_upgrade = previous is not None and (previous.is_stored or previous.is_of_chart)
+    if isinstance(live, _NEVER_MERGED) or not (ownership or is_upgrade):
         return None
     document = known_document(live, {})
     if document["apiVersion"] != written["apiVersion"] or any(validate_value_types(written)):
@@ -112,6 +119,8 @@ def _merge_of(
     history, *others = (_history_of(method, ownership, fields, written["apiVersion"], previous) for method in methods)
     if history is None:
         return None
+    if isinstance(live, Deployment):
+        history = _with_failed_upgrade(history, fields, earlier_replica_set(live, replica_sets))
     # The copy separates YAML aliases, and gives every key the type that it has on the way to the API server.
     merge = merge_documents(manifest, json.loads(json.dumps(written)), fields, history)
     return replace(merge, other_tools=tuple(filter(None, others)))
@@ -134,6 +143,15 @@ def _history_of(
         adopted_managers=method.adopted_managers,
     )
     return ApplyHistory(method.applier, Strategy.REPLACE) if history and method.replaces else history
+
+
+def _with_failed_upgrade(history: ApplyHistory, live: Mapping[str, Any], earlier: ReplicaSet | None) -> ApplyHistory:
+    """Add the fields that a Deployment has gained since its last finished rollout, if Helm may not know of them."""
+    is_patched_by_helm = history.tool.stores_manifest and history.strategy is Strategy.THREE_WAY
+    if earlier is None or history.is_exact or not is_patched_by_helm:
+        return history
+    templates = {"spec": {"template": mapping_at(live, "spec", "template")}}
+    return replace(history, maybe_unapplied=frozenset(unapplied_fields(templates, known_document(earlier, {}))))
 
 
 def _live_fields(live: TopLevel, document: Mapping[str, Any]) -> dict[str, Any]:
@@ -219,7 +237,15 @@ def with_other_outcomes(release: ManifestSet, keys: Iterable[WorkloadKey]) -> Ma
         is_reversed = key in release.merges
         merges[key] = merge_documents(manifest, merge.written, merge.live, merge.history, reverses_doubts=is_reversed)
     edits = {key: edit for key, edit in release.edits.items() if key not in merges}
-    return with_results(replace(release, edits=edits), merges)
+    release = with_results(replace(release, edits=edits), merges)
+    return replace(release, objects=tuple(_as_own_rollout(obj, merges.get(key_of(obj))) for obj in release.objects))
+
+
+def _as_own_rollout(obj: TopLevel, merge: Merge | None) -> TopLevel:
+    """Count a stuck rollout against a release that fails to revert it. Otherwise it would be an existing problem."""
+    if merge and isinstance(obj, Deployment) and any(field.doubt is Doubt.FAILED_UPGRADE for field in merge.doubtful):
+        return with_changed_template(obj)
+    return obj
 
 
 def with_other_tool(release: ManifestSet, keys: Iterable[WorkloadKey], tool: Applier) -> ManifestSet:

@@ -8,13 +8,16 @@ the same in the manifest.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from enum import Enum, auto
 from functools import cached_property
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.stored_form import stored_form
 from kschedctl.control_plane.workloads.merge.history import ApplyHistory, Strategy
+from kschedctl.control_plane.workloads.merge.repeated_keys import SPREAD_CONSTRAINTS, misapplied_constraints
 from kschedctl.objects.digests.template_digest import normalized
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
@@ -27,6 +30,17 @@ _SCALABLE_KINDS: Final = ("Deployment", "ReplicaSet", "ReplicationController", "
 _REMOVED: Final = object()
 
 
+class Doubt(Enum):
+    """Why a field may have another value after the apply than expected."""
+
+    PREVIOUS_MANIFEST = auto()
+    """Only the manifest of the deployed revision shows that."""
+    FAILED_UPGRADE = auto()
+    """It stays if the Helm upgrade that added it has failed."""
+    REPEATED_KEY = auto()
+    """The patch confuses its entries. The next apply has another patch, so neither result lasts."""
+
+
 class KeptField(Struct, frozen=True):
     """A field of the live object that an apply leaves as it is, although the manifest does not have that value.
 
@@ -36,6 +50,7 @@ class KeptField(Struct, frozen=True):
         live_path: Its position in the live one.
         value: Its value.
         managers: Who has set it, if the input shows that.
+        doubt: What is open about it, if it is one of a merge's doubtful fields.
     """
 
     keyed_path: KeyedPath
@@ -43,6 +58,7 @@ class KeptField(Struct, frozen=True):
     live_path: FieldPath
     value: Any
     managers: tuple[str, ...] = ()
+    doubt: Doubt = Doubt.PREVIOUS_MANIFEST
 
     @property
     def name(self) -> str:
@@ -71,7 +87,7 @@ class Merge(Struct, frozen=True):
         history: What its deploy tool has applied before.
         merged: The object that the API server validates, apart from defaults and from fields that are not read.
         kept: The live fields in it. A replica count that stays is left out, so that it can change until the apply.
-        doubtful: The live fields whose fate only the previous manifest shows, if that is not known.
+        doubtful: The live fields whose fate is open.
         dropped_replicas: The live count, if the apply removes that field and so scales the workload to 1.
         other_tools: The histories of the other tools that may apply the manifest instead.
     """
@@ -162,9 +178,28 @@ class _Merger:
                 merged[written_token] = self.merge(written_members[written_token], live_member, child)
             elif not self._clears_siblings(path) and (value := self._omitted(live_member, child)) is not _REMOVED:
                 merged[token] = value
+        if field := self._misapplied_list(list(merged.values()), written, live_members, position):
+            self.doubtful.append(field)
+            if self._reverses_doubts:
+                self.kept[kept_count:] = [field]
+                return field.value
         if len(self.kept) == kept_count:
             return written
         return merged if isinstance(written, dict) else list(merged.values())
+
+    def _misapplied_list(
+        self, intended: list[Any], written: Any, live_members: Mapping[Token, Any], position: _Position
+    ) -> KeptField | None:
+        """Return the spread constraints as a patch leaves them, if it takes one for another."""
+        path = position.keyed_path
+        is_patched = self._history.strategy is Strategy.THREE_WAY and isinstance(written, list)
+        if not is_patched or path[-1:] != (SPREAD_CONSTRAINTS,):
+            return None
+        applied = [entry for token, entry in live_members.items() if not self._history.is_unapplied((*path, token))]
+        entries = misapplied_constraints(intended, written, list(live_members.values()), applied)
+        if entries is None:
+            return None
+        return KeptField(path, position.path, position.live_path, entries, doubt=Doubt.REPEATED_KEY)
 
     def dropped_replicas(self, live: Mapping[str, Any]) -> int | None:
         """Return the live count if the apply resets it to the default, which is 1."""
@@ -220,6 +255,9 @@ class _Merger:
         if self._is_scalable and position.keyed_path == REPLICAS:
             return _REMOVED
         value = self._remainder(live, position)
+        if value is _REMOVED and self._history.may_be_unapplied(position.keyed_path):
+            self.doubtful.append(replace(self._kept_field(live, position), doubt=Doubt.FAILED_UPGRADE))
+            value = live if self._reverses_doubts else _REMOVED
         if value is _REMOVED or self._is_default(value, position):
             return _REMOVED
         self.kept.append(self._kept_field(value, position))

@@ -13,6 +13,7 @@ from kschedctl.objects.meta import FieldOwnership, ToolFields
 from kschedctl.objects.patches.keyed_paths import KeyedPath
 from kschedctl.products.appliers import KUBECTL, KUBECTL_REPLACE, Applier, applier_of
 from kschedctl.sources.applied.applied_fields import NO_MANAGER, field_digest, unapplied_fields
+from kschedctl.sources.parsing.untyped_data import mapping_at
 
 _EVERY_FIELD: Final = frozenset([field_digest(())])
 
@@ -31,10 +32,17 @@ class Strategy(Enum):
 
 
 class PreviousManifest(Struct, frozen=True):
-    """The manifest that Helm upgrades. Unless it `is_stored`, it is a base revision, which may be behind."""
+    """The manifest that Helm upgrades.
+
+    Attributes:
+        document: The manifest.
+        is_stored: Whether it is Helm's own record. Otherwise it is a base revision, which may be behind.
+        is_of_chart: Whether the question is about a run of Helm, so that the live object need not show that tool.
+    """
 
     document: Mapping[str, Any]
     is_stored: bool
+    is_of_chart: bool = False
 
 
 class ApplyHistory(Struct, frozen=True):
@@ -47,6 +55,7 @@ class ApplyHistory(Struct, frozen=True):
         owners: The managers of each field that the tool does not own alone, after it has taken over those it adopts.
         previous: The previous manifest itself, if it is known.
         is_exact: Whether the evidence decides every field, even one that only has its default.
+        maybe_unapplied: The live fields that it lacks too if Helm's last upgrade has failed.
     """
 
     tool: Applier
@@ -55,10 +64,15 @@ class ApplyHistory(Struct, frozen=True):
     owners: Mapping[str, tuple[str, ...]] = {}
     previous: Mapping[str, Any] | None = None
     is_exact: bool = True
+    maybe_unapplied: frozenset[str] = frozenset()
 
     def is_unapplied(self, path: KeyedPath) -> bool:
         """Return whether the previous manifest is known to lack a field."""
         return self.unapplied is not None and not self.unapplied.isdisjoint(_digests_up_from(path))
+
+    def may_be_unapplied(self, path: KeyedPath) -> bool:
+        """Return whether a field may come from a failed upgrade."""
+        return bool(self.maybe_unapplied) and not self.maybe_unapplied.isdisjoint(_digests_up_from(path))
 
     def managers_of(self, path: KeyedPath) -> list[str]:
         """Return the names of the other managers that own a field."""
@@ -103,10 +117,16 @@ def apply_history(
         return ApplyHistory(tool, Strategy.THREE_WAY, _EVERY_FIELD, owners or {})
     if previous is None:
         return None if owners is None else ApplyHistory(tool, strategy, None, owners, is_exact=False)
-    if last_tool is None and not previous.is_stored:
+    if last_tool is None and not (previous.is_stored or _has_set_replicas(previous, live)):
         return None
     unapplied = frozenset(unapplied_fields(live, previous.document))
     return ApplyHistory(tool, strategy, unapplied, owners or {}, previous.document, is_exact=previous.is_stored)
+
+
+def _has_set_replicas(previous: PreviousManifest, live: Mapping[str, Any]) -> bool:
+    """Return whether the live count is the chart's, which every version of Helm resets once the chart omits it."""
+    count = mapping_at(previous.document, "spec").get("replicas")
+    return previous.is_of_chart and count is not None and count == mapping_at(live, "spec").get("replicas")
 
 
 def _last_applied_history(tool: Applier, ownership: ToolFields) -> ApplyHistory | None:

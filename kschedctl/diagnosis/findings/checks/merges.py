@@ -36,7 +36,7 @@ FIELD_MAY_STAY = register(
     Stage.APPLY,
     Weight.UNKNOWN,
     "The answer depends on what the apply does to a live field. Only Helm's stored manifest shows that, several tools "
-    "may deploy the object, or the manifest has the live object's uid.",
+    "may deploy the object, two spread constraints share a key, or the manifest has the live object's uid.",
     "it is not known which live fields of {} stay",
     "Pass the deployed revision with --base, or use helm whatif with the live cluster",
     excuse=Excuse.GAP_IN_TEST,
@@ -69,7 +69,7 @@ def dropped_replicas(applied: AppliedObjects) -> Iterator[Finding]:
     for key, merge in applied.release.merges.items():
         if (count := merge.dropped_replicas) is not None:
             yield REPLICAS_DROPPED.finding(
-                f"the apply scales {title_of(key)} from {count} to 1, because its manifest no longer sets replicas",
+                f"the apply scales {title_of(key)} from {count} to 1 replica, because its manifest drops replicas",
                 [key],
                 place=applied.release.locate_field(key, ("spec",)),
                 evidence=["An autoscaler adds pods again only after that."],
@@ -79,22 +79,32 @@ def dropped_replicas(applied: AppliedObjects) -> Iterator[Finding]:
 
 def doubt_about_merges(release: ManifestSet, keys: Sequence[WorkloadKey], problem: str, *, fails: bool) -> Finding:
     """Return the doubt about some objects whose other outcome changes the expected answer, which `fails` or not."""
-    from kschedctl.control_plane.workloads.merge.documents import REPLICAS  # this module is part of every start
+    from kschedctl.control_plane.workloads.merge.documents import REPLICAS, Doubt  # this module is part of every start
 
     key = keys[0]
+    merge = release.edits.get(key) or release.merges[key]
+    doubts = {field.doubt for field in merge.doubtful}
     if key in release.edits:
-        fields = [field for field in release.edits[key].kept if field.is_setting]
-        other_outcome = "an apply keeps"
+        fields = [field for field in merge.kept if field.is_setting]
+        outcome = f"an apply keeps {_described(fields)}"
         evidence = "Its manifest has the live object's uid, so this result assumes kubectl edit or replace."
         next_step = "If you deploy it with an apply, remove metadata.uid from the manifest"
+    elif Doubt.REPEATED_KEY in doubts:
+        outcome = "the apply mixes up two spread constraints"
+        evidence = "A client-side apply identifies a constraint by its topologyKey alone, and edits the first of two."
+        next_step = "Use a server-side apply, or first set the whole list on the live object with a JSON patch"
+    elif Doubt.FAILED_UPGRADE in doubts:
+        names = [field.name for field in merge.doubtful if field.doubt is Doubt.FAILED_UPGRADE]
+        outcome = f"Helm keeps {format_names(names, 2)}"
+        evidence = "Only an unfinished rollout has that. If its upgrade failed, Helm patches from the revision before."
+        next_step = "If helm history shows a failed revision, run helm rollback first"
     else:
-        merge = release.merges[key]
         fields = list(merge.doubtful)
         is_expected_to_stay = any(field in merge.kept or field.keyed_path == REPLICAS for field in fields)
-        other_outcome = "Helm resets" if is_expected_to_stay else "Helm keeps"
+        outcome = f"Helm {'resets' if is_expected_to_stay else 'keeps'} {_described(fields)}"
         evidence = "That depends on the manifest of the deployed revision, which the input lacks."
         next_step = ""
-    condition = f"if {other_outcome} {_described(fields) or 'the live fields'} in {titles_of(keys)}"
+    condition = f"if {outcome} in {titles_of(keys)}"
     return FIELD_MAY_STAY.finding(
         f"the failure goes away {condition}" if fails else f"{condition}, {problem}",
         keys,
@@ -132,4 +142,4 @@ def doubt_about_pruning(keys: Sequence[WorkloadKey], problem: str) -> Finding:
 
 def _described(fields: Sequence[KeptField]) -> str:
     names = (f"{field.name} (set by {field.setter})" for field in fields)
-    return format_names(list(names), 2) if fields else ""
+    return format_names(list(names), 2) if fields else "the live fields"

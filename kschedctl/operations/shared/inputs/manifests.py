@@ -15,6 +15,7 @@ from kschedctl.control_plane.workloads import Workload as AnyWorkload
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.errors import InputError, Place
+from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
@@ -110,13 +111,19 @@ def _merged_into_cluster(
     names = {obj.metadata.name for obj in manifests.objects}
     namesakes = [obj for obj in cluster.objects if type(obj) in kinds and obj.metadata.name in names] if kinds else []
     is_stored = chart is not None and bool(chart.stored.strip())
-    if not (is_stored or any(obj.metadata.kschedctl_ownership for obj in namesakes)):
+    if not (is_stored or (chart and base) or any(obj.metadata.kschedctl_ownership for obj in namesakes)):
         return manifests
     from kschedctl.operations.shared.inputs.helm_output import stored_release  # a new object needs neither
     from kschedctl.whatif.changes.merges import with_merges
 
     previous = stored_release(chart, cluster) if chart and is_stored else base
-    return with_merges(replace(manifests, helm=chart.run if chart else None), namesakes, previous, is_stored=is_stored)
+    live = namesakes + [obj for obj in cluster.objects if type(obj) is ReplicaSet and _owner_name(obj) in names]
+    return with_merges(replace(manifests, helm=chart.run if chart else None), live, previous, is_stored=is_stored)
+
+
+def _owner_name(replica_set: ReplicaSet) -> str | None:
+    owner = replica_set.metadata.controller
+    return owner.name if owner else None
 
 
 def _uses_other_schema_version(obj: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
