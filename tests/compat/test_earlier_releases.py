@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support import cli
+
 RELEASES = Path(__file__).parent / "releases"
 
 
@@ -19,9 +21,11 @@ def record(name):
 
 
 @pytest.mark.parametrize("in_release", ["41910a7", "e71f75c"], indirect=True)  # later records also hold results
-def test_commands_read_stored_files(run):
+def test_commands_read_stored_files():
+    """An uncertain pass exited with 0 in these releases."""
     expected = record("commands.json")
-    assert {line: run(*line.split()).code for line in expected} == expected
+    results = {line: cli.run(*line.split(), exit_codes=cli.ANY_VERDICT) for line in expected}
+    assert {line: 0 if result.is_uncertain_pass else result.exit_code for line, result in results.items()} == expected
 
 
 @pytest.mark.parametrize("output", ["json", "table", "markdown", "html"])

@@ -118,7 +118,8 @@ def run_line(run, tmp_path, monkeypatch):
 @pytest.mark.parametrize(("line", "expected_code", "expected"), COMMANDS, ids=[line for line, *_ in COMMANDS])
 def test_command_keeps_its_result(run_line, line, expected_code, expected):
     code, out, err = run_line(line)
-    assert code == expected_code, err
+    was_uncertain = isinstance(expected, list) and ".verdict = unknown" in expected  # such a pass exited with 0
+    assert code == (2 if was_uncertain else expected_code), err
     if isinstance(expected, list):
         assert_nothing_lost(expected, facts(json.loads(out)))
     elif expected:

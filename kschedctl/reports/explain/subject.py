@@ -147,8 +147,6 @@ def _is_untried(report: Explanation) -> bool:
 def explain_answer(report: Explanation) -> Answer:
     """Return the causes, fixes and findings of a report."""
     answer = replace(Answer.of(report, _shown_fixes(report)), lists_all_fixes=report.searched == "fully")
-    if report.shortfall is not None and not (report.shortfall.certain or report.shortfall.transient):
-        return replace(answer, simulated="undecided")
     if report.eviction is not None:
         return replace(answer, blocked=())  # the subject tells the whole story
     if report.running is not None and leads_with_present(report):

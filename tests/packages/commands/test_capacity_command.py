@@ -24,7 +24,7 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
                            "--proportions", "replicas", "--add-node", "like=old-1=40"), 0),
         ("capacity-target-met", (*WEB, "--target", "5", "-q"), 0),
         ("capacity-target", (*WEB, "--target", "20", "--shape", "like=w1", "--headroom", "cpu=10%"), 1),
-        ("capacity-sets", (*BOTH, "--add-node", "like=w1=3"), 0),
+        ("capacity-sets", (*BOTH, "--add-node", "like=w1=3", "--allow-caveat", "kind-absent"), 0),
         ("capacity-no-help", ("deploy/web", "-n", "shop", *CLUSTER, "--headroom", "cpu=95%", "--target", "1",
                               "--shape", "like=w1"), 1),
         ("capacity-wide", (*WEB, "-o", "wide"), 0),

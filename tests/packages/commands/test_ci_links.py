@@ -9,6 +9,7 @@ import pytest
 
 from commands import ci
 from kschedctl.sources.files.checkout_links import CHECKOUT_VARIABLE
+from tests.support import builders
 from tests.support.pull_requests import NAMESPACE, NODES, SYSTEM, app, write
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="creates links")
@@ -37,7 +38,7 @@ def checkouts(tmp_path, monkeypatch):
         write(tmp_path / name / "overlay/kustomization.yaml", [{"resources": ["x"]}])
         write(tmp_path / name / "hidden/hidden.yaml", [app("hidden")])
         write(tmp_path / name / "hidden/kustomization.yaml", [{"resources": ["hidden.yaml"]}])
-    write(tmp_path / "cluster.yaml", [*NODES, *SYSTEM, NAMESPACE])
+    write(tmp_path / "cluster.yaml", [*NODES, *SYSTEM, NAMESPACE, builders.pod("dns", "a1")])
     monkeypatch.chdir(tmp_path / "head")
     monkeypatch.setenv(CHECKOUT_VARIABLE, str(tmp_path / "head"))
 

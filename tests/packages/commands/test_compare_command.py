@@ -24,7 +24,7 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
     ],
 )
 def test_output_matches_golden_file(run, golden, name, arguments, code):
-    result = run("compare", *arguments)
+    result = run("compare", *arguments, "--allow-caveat", "kind-absent")  # the sample has no CSINodes
 
     assert (result.code, result.err) == (code, "")
     golden(STORED / f"{name}.txt", result.out)

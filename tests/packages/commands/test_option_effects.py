@@ -485,7 +485,8 @@ def options_by_command(command, path=()):
 
 OPTIONS = dict(options_by_command(root_command()))
 del OPTIONS["render"]  # it needs Git checkouts, so tests/packages/gitops/test_options.py has its cases
-PAIRS = {(command, option) for command, options in OPTIONS.items() for option in options}
+PAIRS = {(command, option) for command, options in OPTIONS.items() for option in options - {"--strict-caveats"}}
+"""The one option that has no effect in any command is covered by test_uncertain_answers.py."""
 
 
 def effects_of(command, option):
