@@ -103,7 +103,7 @@ def test_invalid_flag_combinations_exit_2(run, arguments, message):
 
 
 def test_nodes_removed_by_shrink_can_be_drained(run):
-    report = json.loads(run("plan", *RUNNING, *PRICES, "-o", "json").out)
+    report = json.loads(run("plan", *RUNNING, *PRICES, "--survive", "none", "-o", "json").out)
     jsonschema.validate(report, shipped_schema(Consolidation))
     names = [node["name"] for node in report["nodes"]]
 
