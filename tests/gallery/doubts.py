@@ -269,7 +269,8 @@ _SCALING = {
     "hpa-load-unknown": ask("gate", [web(1, 250)], [*LIVE, cpu_hpa(10)]),
     "hpa-maximum-reached": ask("simulate --right-size vpa", cluster=[*LIVE, cpu_hpa(2, load=60), vpa("web", "100m")]),
     "right-size-placement": ask(
-        "plan --shrink --right-size vpa", cluster=[*LIVE, m.pdb("web", maxUnavailable=0), vpa("web", "300m")]
+        "plan --shrink --survive none --right-size vpa",
+        cluster=[*LIVE, m.pdb("web", maxUnavailable=0), vpa("web", "300m")],
     ),
     "right-size-skipped": ask("simulate --right-size krr.json", cluster=LIVE, krr={"scans": [scan("root", 0.2)]}),
     "right-size-stale": ask(
