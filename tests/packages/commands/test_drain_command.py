@@ -69,7 +69,7 @@ def test_json_output_matches_schema(run):
     report = json.loads(run("drain", "a08", *ZONES, "-o", "json").out)
 
     jsonschema.validate(report, shipped_schema(Drain))
-    assert report["possible"] is False
+    assert report["completes"] is False
     assert [d["budget"] for d in report["deadlocks"]] == ["prod/cache"]
 
 

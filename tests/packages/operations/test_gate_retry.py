@@ -46,7 +46,7 @@ def test_own_pending_pod_gets_its_cause_and_a_fix_that_reaches_it(kind, deleted)
     assert (entry["workload"]["name"], entry["cause"]["type"]) == ("web", "InsufficientResource")
     fix = next(fix for fix in report["fixes"] if fix["kinds"] == ["request"])
     assert (fix["proof"], deletions(fix)) == ("passes", deleted)
-    assert with_fix(case, fix)["passed"]
+    assert with_fix(case, fix)["scenarios"][0]["passed"]
 
 
 @pytest.mark.parametrize(("cpu", "exit_code"), [(4200, 1), (500, 0)])
@@ -141,7 +141,7 @@ def test_corrected_anti_affinity_gets_a_step_that_stops_the_old_pod():
 
     fix = next(fix for fix in case.run().report["fixes"] if fix["kinds"] == ["rollout"])
 
-    assert with_fix(case, fix)["passed"]
+    assert with_fix(case, fix)["scenarios"][0]["passed"]
 
 
 def test_refusal_that_is_not_simulated_gets_the_step_of_explain():

@@ -114,7 +114,7 @@ def test_pending_workload_ends_growth_only_if_nodes_would_help(cpu, is_set_aside
     gated = Case("gate scenario.json", cluster, scenario=scenario({"growth": "50%"}) | {"ignorePending": True})
 
     assert (report["growth"]["percent"], len(report["setAside"]["pending"])) == ((300, 2) if is_set_aside else (0, 0))
-    assert gated.report()["passed"] == is_set_aside
+    assert gated.report()["scenarios"][0]["passed"] == is_set_aside
 
 
 @pytest.mark.parametrize(("spare", "first"), [(8, "other"), (0, "main")])

@@ -157,7 +157,7 @@ def test_replica_on_each_control_plane_node_waits_for_its_node(selector, is_poss
     cluster += app("api", *hosts, pod=m.one_per_node("api") | {"nodeSelector": selector})
     report = Case("drain a1", cluster).report()
 
-    assert (report["possible"], weight(report, "replica-waits-for-node")) == (is_possible, ["note"] * is_possible)
+    assert (report["completes"], weight(report, "replica-waits-for-node")) == (is_possible, ["note"] * is_possible)
 
 
 @pytest.mark.parametrize(("selector", "is_possible"), [(ROLE, True), ({"edge": "yes"}, False)])
@@ -167,7 +167,7 @@ def test_replica_that_has_left_a_control_plane_node_waits_for_it(selector, is_po
     pods = app("api", *hosts, "", pod=m.one_per_node("api") | {"nodeSelector": selector})
     report = Case("drain a1 --no-fixes", [first | {"spec": {"unschedulable": True}}, *others, *pods]).report()
 
-    assert (report["possible"], weight(report, "replica-waits-for-node")) == (is_possible, ["note"] * is_possible)
+    assert (report["completes"], weight(report, "replica-waits-for-node")) == (is_possible, ["note"] * is_possible)
 
 
 def test_platform_restores_its_guard_pods_between_the_steps_of_an_upgrade():
@@ -179,8 +179,8 @@ def test_platform_restores_its_guard_pods_between_the_steps_of_an_upgrade():
     cluster = [*nodes(), *guards, pdb, *app("web", "a1", "b1")]
 
     assert not open_risks(Case("check", cluster).report())
-    assert Case("drain '*' --replace --platform openshift", cluster).report()["possible"]
-    assert not Case("drain '*' --replace", cluster).report()["possible"]
+    assert Case("drain '*' --replace --platform openshift", cluster).report()["completes"]
+    assert not Case("drain '*' --replace", cluster).report()["completes"]
 
 
 def database(*hosts):
@@ -190,7 +190,7 @@ def database(*hosts):
 
 @pytest.mark.parametrize(("hosts", "is_possible"), [(["a1", "b1"], True), (["a1"], False)])
 def test_replica_may_wait_for_an_upgrade_in_place_while_another_runs(hosts, is_possible):
-    assert Case("drain '*' --replace --platform openshift", database(*hosts)).report()["possible"] == is_possible
+    assert Case("drain '*' --replace --platform openshift", database(*hosts)).report()["completes"] == is_possible
 
 
 @pytest.mark.parametrize(("platform", "weights"), [("eks", ["unknown"]), ("gke", [])])

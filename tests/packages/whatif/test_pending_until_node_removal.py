@@ -41,5 +41,5 @@ def test_drained_node_blocks_hostname_spread_until_it_is_deleted():
 @pytest.mark.parametrize("constraint", [{"nodeTaintsPolicy": "Honor"}, {"whenUnsatisfiable": "ScheduleAnyway"}])
 def test_no_pod_waits_with_honor_taints_policy_or_schedule_anyway(constraint):
     report = _drained(**constraint)
-    assert report.possible
+    assert report.completes
     assert report.waits_for_removal == []

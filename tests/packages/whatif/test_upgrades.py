@@ -180,7 +180,7 @@ def test_blocked_upgrade_is_reported_in_every_format_and_the_api(ask):
         assert "b1" in text
         assert "maxSurge to 3" in text
     assert "at step 2 of 4" in cli.run("gate", "g.json", "-c", "c.json", "-o", "json").stdout
-    assert drain(Cluster.load("c.json"), DrainQuestion(nodes=["*"], upgrade=UpgradeSettings(3))).possible
+    assert drain(Cluster.load("c.json"), DrainQuestion(nodes=["*"], upgrade=UpgradeSettings(3))).completes
 
 
 @pytest.mark.parametrize(

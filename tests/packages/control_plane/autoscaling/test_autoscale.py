@@ -172,7 +172,7 @@ def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
 def test_survives_check_does_not_add_nodes_in_the_failed_zone(ask, cluster):
     scenario = own("Scenario", autoscale=True, expectations={"survives": {"nodes": 1, "zones": 1}})
     _, report = ask("gate s.json", s=scenario, cluster=cluster(zones="ab"))
-    assert report["passed"]
+    assert report["scenarios"][0]["passed"]
     _, report = ask(
         "gate s.json", cluster=[*cluster(nodeSelector={m.ZONE: "a"}), m.node("reserved", "b", tainted=True)]
     )

@@ -51,7 +51,7 @@ def test_drain_reports_the_same_deadlock(nodes):
 
 def test_drain_finishes_with_a_schedulable_node():
     cluster = [*half_drained(maxUnavailable=1), m.node("c")]
-    assert run("drain", cluster, flags=("a", "b", *JSON)).report["possible"]
+    assert run("drain", cluster, flags=("a", "b", *JSON)).report["completes"]
 
 
 @pytest.mark.parametrize(("labels", "returns"), [({"upgrade.cattle.io/controller": "x"}, False), ({}, True)])
@@ -80,4 +80,4 @@ def test_shrink_counts_protected_nodes_that_drain_would_empty(is_protected, expe
         node["metadata"]["annotations"] = {"cluster-autoscaler.kubernetes.io/scale-down-disabled": "true"}
     report = run("plan", cluster, flags=("--shrink", *JSON)).report
     assert (len(report["nodes"]), report["drainable"]) == expected
-    assert run("drain", cluster, flags=("a", *JSON)).report["possible"]
+    assert run("drain", cluster, flags=("a", *JSON)).report["completes"]

@@ -72,7 +72,7 @@ def test_simulate_warns_of_multi_attach_once_per_pvc(cluster, manifests):
 
 def test_drained_pod_gets_no_multi_attach_warning_for_its_own_pvc(cluster):
     answer = drain(cluster, DrainQuestion(nodes=["n1"]))
-    assert answer.possible
+    assert answer.completes
     assert caveat_counts(answer.cluster) == (0, 1)
 
 

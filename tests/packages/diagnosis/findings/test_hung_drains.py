@@ -92,7 +92,7 @@ def test_shrink_keeps_the_node(minutes, verdict):
 @pytest.mark.parametrize(("minutes", "passes"), [(20, False), (1, True)])
 def test_possible_agrees_with_the_verdict(route, minutes, passes):
     report = ROUTES[route](cluster(minutes)).report()
-    assert report["possible"] is passes
+    assert report["completes"] is passes
     if route == "upgrade" and not passes:
         assert (report["upgrade"]["blockedStep"], report["upgrade"]["smallestSurge"]) == (1, None)
 
