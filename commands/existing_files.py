@@ -51,11 +51,12 @@ def _contents_of(path: str) -> _Contents:
         parsed = parse(Input(path), is_manifest=True)
     except KschedError:
         return _Contents([])
+    fields: list[tuple[object, object] | None]
     fields = [(part.envelope.api_version, part.envelope.kind) if part.envelope else None for part in parsed.json]
     for document in parsed.yaml:
         data = document.data
         first = data[0] if isinstance(data, list) and data else data
         fields.append((first.get("apiVersion"), first.get("kind")) if isinstance(first, dict) else None)
-    types: list[tuple[object, object] | None] = [pair if pair and all(pair) else None for pair in fields]
+    types = [pair if pair and all(pair) else None for pair in fields]
     has_collection = bool(parsed.json) or any(isinstance(document.data, dict | list) for document in parsed.yaml)
     return _Contents(types, has_collection or bool(parsed.problems), not parsed.problems)

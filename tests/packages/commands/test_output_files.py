@@ -56,7 +56,7 @@ def contents():
 def assert_refused(command):
     before = contents()
     result = cli.run(*command.split(), exit_codes=[2])
-    assert (result.stdout, "would overwrite " in result.stderr, contents()) == ("", True, before)
+    assert (result.stdout, "would overwrite the input" in result.stderr, contents()) == ("", True, before)
 
 
 @pytest.mark.parametrize("flag", OUTPUT_OPTIONS)
@@ -92,10 +92,12 @@ def test_every_output_spares_an_input_under_any_name(flag):
         ("gate broken.yaml", "release/web.yaml"),
     ],
 )
+@pytest.mark.usefixtures("only_input_guard")
 def test_every_kind_of_input_is_spared(command, target):
     assert_refused(f"{command} -c cluster.dot --save-fix {target}")
 
 
+@pytest.mark.usefixtures("only_input_guard")
 def test_inputs_from_the_environment_and_stdin_are_spared(monkeypatch):
     monkeypatch.setenv("KUBECONFIG", "node.yaml")
     assert_refused("snapshot take -o node.yaml")
@@ -155,7 +157,7 @@ def test_fix_is_appended_in_the_format_of_the_changes_that_it_needs(text, read_d
     Path("changes.yaml").write_text(text)
     command = ["simulate", "-f", "release", "-c", "cluster.dot", "--changes", "changes.yaml"]
     assert cli.run(*command, "--save-fix", "./changes.yaml").exit_code == 1
-    assert cli.run(*command).exit_code == 0
+    assert cli.run(*command).passed
     saved = Path("changes.yaml").read_text()
     earlier_changes, fix = read_documents(saved)
     assert (earlier_changes, fix["kind"]) == ([{"add-node": "node.yaml"}], "Changes")

@@ -270,6 +270,7 @@ def test_unreadable_input_is_an_error_that_names_it(run, refusal_faults, key):
 
 
 @pytest.mark.parametrize("key", WRITERS, ids=" ".join)
+@pytest.mark.usefixtures("only_input_guard")
 def test_output_never_replaces_an_input(refusal_faults, key):
     command, flag = key
     faults = []
@@ -287,6 +288,7 @@ def test_output_never_replaces_an_input(refusal_faults, key):
 
 
 @pytest.mark.parametrize("key", [key for key in WRITERS if (key[0], "--chart") in PARAMETERS], ids=" ".join)
+@pytest.mark.usefixtures("only_input_guard")
 def test_output_never_replaces_what_helm_reads(refusal_faults, key):
     shutil.make_archive("chart", "gztar", base_dir="chart")
     Path("a,b.txt").write_text("text")
