@@ -49,7 +49,7 @@ def with_context(command: str, cluster: ClusterSummary | None) -> str:
     return _KUBECTL.sub(lambda match: f"{kubectl} " if match["kubectl"] == "kubectl " else match[0], command)
 
 
-def live_cluster(report: object) -> ClusterSummary | None:
+def target_cluster(report: object) -> ClusterSummary | None:
     """Return the first cluster of a report that kubectl can be pointed at, if any."""
     clusters = report.all_clusters() if isinstance(report, Report) else ()
     return next((cluster for cluster in clusters if cluster.kubectl_options), None)

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import SummaryField
-from kschedctl.reports.command_target import addressed, live_cluster
+from kschedctl.reports.command_target import addressed, target_cluster
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.masking import masked
 from kschedctl.reports.model import Blocked, BlockedList, Caveat, ClusterSummary, Verdict, VerdictName
@@ -32,7 +32,7 @@ class ListSummary(ReportObject, frozen=True, kw_only=True):
 class ReportList:
     """Passes reports to a writer one at a time, and keeps only what they say together.
 
-    Their commands get the options for a live cluster here.
+    Their commands get the options for their cluster here.
     `find_shared_fixes` searches for what makes all of them pass. It is called only if several fail.
     `caveats` limit an empty list, and `scope` says where nothing was found, such as `namespace shop`.
     """
@@ -57,7 +57,7 @@ class ReportList:
     def __iter__(self) -> Iterator[Any]:
         for index, report in enumerate(self._reports):
             if index == 0:  # All items are about one cluster.
-                self._cluster = live_cluster(report)
+                self._cluster = target_cluster(report)
             if self._cluster is not None:
                 report = addressed(report, self._cluster)
             if verdict := getattr(report, "verdict", None):

@@ -89,7 +89,7 @@ def writer_loaders(
 
 def _addressing_writer(load: Callable[[], Writer[Any]], output_format: Format) -> Writer[Any]:
     """Return a writer of masked reports, whose commands go to the cluster that was read."""
-    from kschedctl.reports.command_target import addressed, for_other_readers, live_cluster
+    from kschedctl.reports.command_target import addressed, for_other_readers, target_cluster
     from kschedctl.reports.masking import masked
     from kschedctl.reports.report_list import MaskedList, ReportList
 
@@ -101,7 +101,7 @@ def _addressing_writer(load: Callable[[], Writer[Any]], output_format: Format) -
         if isinstance(reports, ReportList):
             reports = MaskedList(reports)
         else:
-            reports = (masked(addressed(report, live_cluster(report))) for report in reports)
+            reports = (masked(addressed(report, target_cluster(report))) for report in reports)
         above = map(masked, above)
         if output_format.is_published:
             above = map(for_other_readers, above)
@@ -113,9 +113,9 @@ def _addressing_writer(load: Callable[[], Writer[Any]], output_format: Format) -
 
 
 def _publishable(report: Any) -> Any:
-    from kschedctl.reports.command_target import for_other_readers, live_cluster
+    from kschedctl.reports.command_target import for_other_readers, target_cluster
 
-    return for_other_readers(report) if live_cluster(report) else report
+    return for_other_readers(report) if target_cluster(report) else report
 
 
 def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
