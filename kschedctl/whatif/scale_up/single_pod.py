@@ -19,17 +19,23 @@ from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
 
 def scale_up_for_pod(
-    session: Session, pod: Pod | PodRecord, new_pods: Sequence[Pod], settings: AutoscalingSettings
+    session: Session,
+    pod: Pod | PodRecord,
+    new_pods: Sequence[Pod],
+    settings: AutoscalingSettings,
+    equivalent_pods: Sequence[PodRecord] = (),
 ) -> ScaleUpOutcome:
-    """Schedule a pod in a fork, without the cluster's other pending pods. See `evaluate_pod` for `new_pods`."""
+    """Schedule a pod and its `equivalent_pods` in a fork, without others. See `evaluate_pod` for `new_pods`."""
     autoscaling_session = session.with_scheduler(session.scheduler_for(every_failure=False)).with_autoscaling(settings)
     with Simulator.attach(autoscaling_session).fork() as forked_simulator:
-        for pod_record in _pending_records(autoscaling_session, pod, new_pods):
+        records = [*_pending_records(autoscaling_session, pod, new_pods), *equivalent_pods]
+        for pod_record in {record.full_name: record for record in records}.values():
             forked_simulator.api_state.enqueue(to_api_pod(pod_record.pod), pod_record)
         forked_simulator.settle()
         scheduled_pods = [tracked_pod for tracked_pod in forked_simulator.tasks if tracked_pod.placed]
         unscheduled_pods = [tracked_pod for tracked_pod in forked_simulator.tasks if not tracked_pod.placed]
-        succeeds = any(tracked_pod.name == pod.full_name for tracked_pod in scheduled_pods)
+        scheduled_names = {tracked_pod.name for tracked_pod in scheduled_pods}
+        succeeds = scheduled_names.issuperset([pod.full_name, *(other.full_name for other in equivalent_pods)])
         return ScaleUpOutcome(forked_simulator.api_state.scale_up, scheduled_pods, unscheduled_pods, succeeds)
 
 

@@ -10,6 +10,7 @@ from commands.mcp_results import tool_result
 from kschedctl.observer import SILENT
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support.autoscaled_nodes import karpenter
 from tests.support.input_files import write_list
 from tests.support.placed_workloads import placed
 
@@ -91,6 +92,18 @@ def test_fix_for_pending_pods_makes_room_for_all_of_them():
     cli.ask("explain shop/deploy/web --save-fix fix.yaml", cluster, exit_codes=[1])
 
     assert ask("explain shop/deploy/web --changes fix.yaml", cluster)["verdict"] == "yes"
+
+
+@pytest.mark.parametrize(("spare", "fails", "added"), [(None, False, 2), (1, True, 1)])
+def test_autoscaler_adds_nodes_for_all_pending_pods(spare, fails, added):
+    nodes = [m.node("a1", "a"), m.node("b1", "b")]
+    for node in nodes:
+        node["metadata"]["labels"]["pool"] = "general"
+    cluster = [*karpenter(nodes, spare), *nodes, *placed(["a1", "b1", "", ""], m.pod_spec(3000))]
+
+    scale_up = ask("explain", cluster)["cluster"]["scaleUp"]
+    assert sum(len(group["nodes"]) for group in scale_up["newNodes"]) == added
+    assert (ask("explain --autoscale", cluster)["verdict"] == "no") == fails
 
 
 def test_complete_workload_passes_without_room_for_one_more():

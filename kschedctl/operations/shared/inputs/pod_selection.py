@@ -222,7 +222,7 @@ class PodEvaluationRequest(Struct, frozen=True):
         from kschedctl.operations.shared.inputs.scale_up import PodScaleUp
 
         _ = self.cluster.summary  # cache it before any node is added
-        return PodScaleUp(self.cluster, self.pod, self.gang_candidates)
+        return PodScaleUp(self.cluster, self.pod, self.gang_candidates, self.equivalent_pods)
 
     def evaluate_outcome(self) -> PodOutcome:
         """Evaluate the pod and return only its outcome and main reason."""

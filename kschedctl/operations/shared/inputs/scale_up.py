@@ -24,9 +24,15 @@ from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
 
 
 class PodScaleUp:
-    """What autoscalers do for a single pod. See `evaluate_pod` for the arguments."""
+    """What autoscalers do for a pod and its equivalent pending pods. See `evaluate_pod` for the arguments."""
 
-    def __init__(self, cluster: Cluster, pod: Pod | PodRecord, gang_candidates: Sequence[Pod]) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        pod: Pod | PodRecord,
+        gang_candidates: Sequence[Pod],
+        equivalent_pods: Sequence[PodRecord],
+    ) -> None:
         session = cluster.session
         self._cluster = cluster
         self._session = session
@@ -40,7 +46,7 @@ class PodScaleUp:
         self._has_simulated = outcome is Outcome.UNSCHEDULABLE and not skips_scheduler
         if self._has_simulated:
             settings = replace(session.autoscaling, enabled=True)
-            self._scale_up_outcome = scale_up_for_pod(session, pod, gang_candidates, settings)
+            self._scale_up_outcome = scale_up_for_pod(session, pod, gang_candidates, settings, equivalent_pods)
 
     @property
     def adds_nodes(self) -> bool:
