@@ -62,7 +62,7 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
         selected = answer.selected
         if selected.hint:
             observer.warning(selected.hint)
-        return ReportList(answer, selected.shared_fixes, selected.caveats)
+        return selected.report_list(answer)
     if tool == "check":
         selector = call.get("selector", "")
         fail_on = RiskEffect(call.get("failOn", RiskEffect.DOWN))

@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 
 from kschedctl.errors import UsageError
 from kschedctl.observer import Observer
+from kschedctl.reports.layout.document import DocumentContext
 from kschedctl.reports.model import Caveat, Report, SimulatedAnswer, VerdictName, worst_answer, worst_verdict
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.writer_loading import WriterLoaders
@@ -72,6 +73,11 @@ def display_options(options: OutputOptions) -> DisplayOptions:
         now=reading_time(options.output),
         wide_command=wide_command(),
     )
+
+
+def document_context(display: DisplayOptions) -> DocumentContext:
+    """Return the settings for a document that the command builds itself."""
+    return DocumentContext(display.now, display.registry)
 
 
 def reading_time(output_format: Format) -> datetime | None:

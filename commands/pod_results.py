@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from functools import cache
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from msgspec import Struct
@@ -25,22 +24,21 @@ from kschedctl.reports.explain.pending_overview import (
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.document import ReportDocument
 from kschedctl.reports.masking import masked
-from kschedctl.reports.model import NamedObject, Report
+from kschedctl.reports.model import Report
 from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.wording.header import header_line
-from kschedctl.writers.default_view import MAX_REPORTS
+from kschedctl.writers.default_view import MAX_REPORTS, fix_scope
 from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import Writer
 
 from .errors import ExitCode
-from .one_screen import document_context, masking, one_screen
 from .options import ReportOptions
-from .output import ReportedAnswers, display_options, emit_chunks
+from .output import ReportedAnswers, display_options, document_context, emit_chunks
 from .progress import progress_observer
 from .save_fix import FixFile, save_first_fix
 
 if TYPE_CHECKING:
-    from kschedctl.reports.explain.workload_overview import FixFinder
+    from kschedctl.reports.explain.workload_overview import FixScope
 
 A = TypeVar("A", bound=Report)
 
@@ -77,23 +75,11 @@ def print_pod_results(
     named_reports = [] if selection.pending else list(pod_reports)
     outcome_recorder = _OutcomeRecorder(named_reports or pod_reports, ReportedAnswers(caveats=selection.caveats))
     display = display_options(report)
-    shared_fixes = cache(selection.shared_fixes)
-    scope = selection.scope
-    report_list = ReportList(outcome_recorder, shared_fixes, selection.caveats, scope)
-
-    def overview_fixes(workloads: Collection[NamedObject]) -> list[FixReport]:
-        # --save-fix writes the fix for all workloads, so the report must show that one.
-        return selection.fixes_for(workloads) if workloads and fix_file is None else shared_fixes()
-
-    def find_fixes(workloads: Collection[NamedObject]) -> list[FixReport]:
-        if workloads and selection.pending:
-            return overview_fixes(workloads)
-        summary = report_list.summary
-        # The pods of a long list have no fixes of their own.
-        return summary.fixes or (shared_fixes() if summary.verdict == "no" else [])
-
+    report_list = selection.report_list(outcome_recorder)
     if selection.is_empty:
-        document = no_pending_pods_document(selection.caveats, document_context(display), scope, selection.hint)
+        document = no_pending_pods_document(
+            selection.caveats, document_context(display), selection.scope, selection.hint
+        )
         if selection.header is not None:
             document = replace(
                 document,
@@ -105,20 +91,43 @@ def print_pod_results(
         reports = [
             pod_report if index < MAX_REPORTS else pod_report.outline() for index, pod_report in enumerate(report_list)
         ]
-        with progress_observer(report) as observer:
-            if len(reports) > 1 and any(pod_report.verdict == "no" for pod_report in reports):
-                announce_verdict("no", observer)
-            chunks = one_screen(write_report, reports, display, find_fixes)
+        if len(reports) == 1:
+            chunks = write_report(reports, display)
+        else:
+            from .one_screen import one_screen  # a single report does not need it
+
+            with progress_observer(report) as observer:
+                if any(pod_report.verdict == "no" for pod_report in reports):
+                    announce_verdict("no", observer)
+                fixes = _screen_fixes(selection, report_list, fix_scope(reports), fix_file)
+            chunks = one_screen(write_report, reports, display, fixes)
     else:
         overviews = (
-            _preemption_overviews(selection, outlines, report, overview_fixes) if headline is preempt_headline else []
+            _preemption_overviews(selection, outlines, report, fix_file) if headline is preempt_headline else []
         )
-        overviews = overviews or _overviews(selection, named_reports, outlines, headline, report, overview_fixes)
+        overviews = overviews or _overviews(selection, named_reports, outlines, headline, report, fix_file)
         may_repeat = report.output is Format.TABLE and not report.quiet and len(named_reports) > 1
         chunks = write_report(_without_repeats(list(report_list)) if may_repeat else report_list, display, overviews)
     emit_chunks(chunks, report)
     save_first_fix(fix_file, report_list.summary.fixes if fix_file else ())
     return outcome_recorder.verdicts.exit_code(report)
+
+
+def _fixes_in_scope(selection: SelectedPods, scope: FixScope, fix_file: FixFile | None) -> list[FixReport]:
+    if scope is None:
+        return []
+    # --save-fix writes the fix for all workloads, so the report must show that one.
+    return selection.fixes_for(scope if fix_file is None else ())
+
+
+def _screen_fixes(
+    selection: SelectedPods, report_list: ReportList, scope: FixScope, fix_file: FixFile | None
+) -> list[FixReport]:
+    if scope is None or (scope and selection.pending):
+        return _fixes_in_scope(selection, scope, fix_file)
+    summary = report_list.summary
+    # The pods of a long list have no fixes of their own.
+    return summary.fixes or (selection.shared_fixes() if summary.verdict == "no" else [])
 
 
 def _without_repeats(reports: Sequence[Any]) -> Sequence[Any]:
@@ -135,7 +144,7 @@ def _overviews(
     outlines: Callable[[], list[Any]],
     headline: HeadlineBuilder,
     report: ReportOptions,
-    find_fixes: FixFinder,
+    fix_file: FixFile | None,
 ) -> list[ReportDocument]:
     """Return what precedes the reports. Building an overview raises any error before output starts."""
     stuck = selection.stuck
@@ -151,29 +160,33 @@ def _overviews(
         if stuck is not None:
             overview_of(selection.requests)  # only for its errors
         return []
-    from kschedctl.reports.explain.several import overview_documents
+    from kschedctl.reports.explain.several import overview_documents, overview_fix_scope
 
-    listed = masked(outlines() if stuck else failures)
+    listed = outlines() if stuck else failures
+    is_page = report.output is Format.HTML
+    fixes = _fixes_in_scope(selection, overview_fix_scope(listed, is_page=is_page), fix_file)
     context = document_context(display_options(report))
-    return overview_documents(listed, context, masking(find_fixes), is_page=report.output is Format.HTML)
+    return overview_documents(masked(listed), context, masked(fixes), is_page=is_page)
 
 
 def _preemption_overviews(
     selection: SelectedPods,
     outlines: Callable[[], list[Any]],
     report: ReportOptions,
-    find_fixes: FixFinder,
+    fix_file: FixFile | None,
 ) -> list[ReportDocument]:
     """Start the longer formats with the table of the default view, if that has one."""
     is_long_format = report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML) and not report.quiet
     if not (is_long_format and selection.pending and len(selection.requests) > 1):
         return []
-    from kschedctl.reports.preempt.several import preemption_summary
+    from kschedctl.reports.preempt.several import preemption_summary, screen_fix_scope
 
-    listed = masked(outlines())
-    summary = preemption_summary(listed, document_context(display_options(report)), masking(find_fixes))
-    has_table = summary.diagnostic is not None and summary.diagnostic.table is not None
-    return [replace(summary, header_line="", changes=(), is_summary=True)] if has_table else []
+    listed = outlines()
+    if not (scope := screen_fix_scope(listed)):
+        return []
+    fixes = _fixes_in_scope(selection, scope, fix_file)
+    summary = preemption_summary(masked(listed), document_context(display_options(report)), masked(fixes))
+    return [replace(summary, header_line="", changes=(), is_summary=True)]
 
 
 def _pending_overview(requests: Sequence[PodEvaluationRequest], headline: HeadlineBuilder) -> ReportDocument:

@@ -83,8 +83,8 @@ def preempt(
 
     from .inputs import load_cluster
     from .output import observer_for, writer_for
+    from .pod_arguments import scope_of, with_arguments, with_inputs
     from .pod_results import print_pod_results
-    from .pod_selection import scope_of, with_arguments, with_inputs
     from .progress import progress_observer
     from .timings import collect_timings
 

@@ -30,7 +30,7 @@ def print_version_comparison(
     write_report = writer_for(WRITERS, report.output)
     display = display_options(report)
     if report.output is Format.TABLE and not report.quiet:
-        emit_chunks(one_screen(write_report, version_reports, display, find_fixes=lambda _: []), report)
+        emit_chunks(one_screen(write_report, version_reports, display), report)
     else:
         emit_chunks(write_report(version_reports, display), report)
     return ReportedAnswers(version_reports).exit_code(report)
@@ -52,7 +52,7 @@ def explain_with_versions(
     from kschedctl.operations.explain.selection import PodSelection
 
     from .inputs import load_clusters
-    from .pod_selection import scope_of, with_arguments, with_inputs
+    from .pod_arguments import scope_of, with_arguments, with_inputs
 
     selection = with_arguments(PodSelection(), arguments, manifest_options, selector)
     first, second = load_clusters(

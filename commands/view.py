@@ -49,8 +49,8 @@ def view(
     from kschedctl.reports.report_list import ReportList
     from kschedctl.writers.saved_reports import read_saved_reports
 
-    from .one_screen import document_context, one_screen
-    from .output import display_options, emit_chunks, writer_for
+    from .one_screen import one_screen
+    from .output import display_options, document_context, emit_chunks, writer_for
 
     saved_reports = read_saved_reports(file, sys.stdin.buffer)
     write_report = writer_for(saved_reports.kind.writers, report.output)
@@ -65,7 +65,7 @@ def view(
             document = no_pending_pods_document(report_list.summary.findings, document_context(display))
             yield from write_report(report_list, display, [document])
         elif report.output is Format.TABLE and not report.quiet:
-            yield from one_screen(write_report, list(report_list), display, lambda _: report_list.summary.fixes)
+            yield from one_screen(write_report, list(report_list), display, report_list.summary.fixes)
         else:
             yield from write_report(report_list, display)
 

@@ -16,7 +16,8 @@ from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.reports.model import Report, ReportObject
 
 if TYPE_CHECKING:
-    from kschedctl.reports.explain.workload_overview import FixFinder
+    from kschedctl.reports.explain.workload_overview import FixScope
+    from kschedctl.reports.fixes.model import FixReport
 
 MAX_REPORTS: Final = 12
 """How many reports of a list keep their data about every node."""
@@ -30,7 +31,18 @@ def report_document(report: ReportObject, context: DocumentContext = _NO_CONTEXT
     return next(iter(documents))
 
 
-def joint_document(reports: Sequence[Any], context: DocumentContext, find_fixes: FixFinder) -> ReportDocument | None:
+def fix_scope(reports: Sequence[Any]) -> FixScope:
+    """Return which fixes `joint_document` shows."""
+    if len(reports) < 2:
+        return None
+    package = type(reports[0]).__module__.removesuffix(".model")
+    scope: FixScope = import_module(f"{package}.several").screen_fix_scope(reports)
+    return scope
+
+
+def joint_document(
+    reports: Sequence[Any], context: DocumentContext, fixes: Sequence[FixReport] = ()
+) -> ReportDocument | None:
     """Lay out several reports on pods as one screen. Return None if each report has its own."""
     kinds = {report.kind for report in reports} if len(reports) > 1 else set()
     if kinds == {"Explanation"}:
@@ -38,11 +50,11 @@ def joint_document(reports: Sequence[Any], context: DocumentContext, find_fixes:
 
         if (root := root_report(reports)) is not None:
             return report_document(with_shared_proofs(root, reports) if root.fixes else root, context)
-        return stuck_overview(reports, context, find_fixes) or summary_document(reports, context, find_fixes(()))
+        return stuck_overview(reports, context, fixes) or summary_document(reports, context, fixes)
     if kinds == {"Preemption"}:
         from kschedctl.reports.preempt.several import preemption_summary
 
-        return preemption_summary(reports, context, find_fixes)
+        return preemption_summary(reports, context, fixes)
     if kinds == {"ExplanationVersions"}:
         from kschedctl.reports.versions import document as versions
 
@@ -59,7 +71,7 @@ def summary_of(reports: Sequence[Any], context: DocumentContext) -> AnswerSummar
     """Return the headline and the figures of one answer."""
     if not reports:
         return AnswerSummary.of_pods(0, 0)
-    document = joint_document(reports, context, find_fixes=lambda _: ())  # no headline names a fix
+    document = joint_document(reports, context)  # no headline names a fix
     if document is None:
         worst = min(reports, key=lambda report: ("no", "unknown", "yes").index(report.verdict))
         document = report_document(worst, context)

@@ -33,7 +33,7 @@ from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationReques
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import Blocked, Caveat, VerdictName
-from kschedctl.reports.report_list import ListSummary, ReportList
+from kschedctl.reports.report_list import ListSummary
 from kschedctl.sources.loading.paths import rereadable
 
 if TYPE_CHECKING:
@@ -107,7 +107,7 @@ class ExplainAnswer:
 
     @cached_property
     def _summary(self) -> ListSummary:
-        report_list = ReportList(self.reports, self.selected.shared_fixes, self.selected.caveats)
+        report_list = self.selected.report_list(self.reports)
         list(report_list)
         return report_list.summary
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
@@ -33,7 +34,8 @@ from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.fixes.model import FixReport
-from kschedctl.reports.model import Caveat, NamedObject
+from kschedctl.reports.model import Caveat, NamedObject, Report
+from kschedctl.reports.report_list import ReportList
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
@@ -101,7 +103,7 @@ class PodSelection(WithChoices, frozen=True, kw_only=True):
         )
 
 
-class SelectedPods(Struct, frozen=True):
+class SelectedPods(Struct, frozen=True, dict=True):
     """The pods to evaluate. `pending` is set if they were listed from the cluster's pending pods."""
 
     requests: Sequence[PodEvaluationRequest]
@@ -138,19 +140,27 @@ class SelectedPods(Struct, frozen=True):
         """The number of nodes that the pods are tried on."""
         return self.requests[0].cluster.session.cluster.nodes.count if self.requests else 0
 
-    def shared_fixes(self) -> list[FixReport]:
-        """Search for the fixes with which all of them pass."""
+    @cached_property
+    def _shared_fixes(self) -> list[FixReport]:
         from kschedctl.operations.explain.shortfalls import fixes_for_selection  # only failures need it
 
         return fixes_for_selection(self.requests, self.stuck) if self.requests or self.stuck else []
 
+    def shared_fixes(self) -> list[FixReport]:
+        """Search for the fixes with which all of them pass."""
+        return self._shared_fixes
+
     def fixes_for(self, workloads: Collection[NamedObject]) -> list[FixReport]:
-        """Search for the fixes of some of the listed workloads."""
+        """Search for the fixes of some of the listed workloads, or of all if none is given."""
+        if not (workloads and self.pending):
+            return self._shared_fixes
         from kschedctl.operations.explain.row_fixes import fixes_for_workloads  # only failures need it
 
-        if not self.pending:
-            return self.shared_fixes()
         return fixes_for_workloads(workloads, self.requests, self.stuck)
+
+    def report_list(self, reports: Iterable[Report]) -> ReportList:
+        """Return the reports on these pods as a List, whose summary has the verdict and the fixes for all."""
+        return ReportList(reports, self.shared_fixes, self.caveats, self.scope)
 
 
 def select_for_explain(cluster: Cluster, selection: PodSelection, observer: Observer = SILENT) -> SelectedPods:

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
@@ -40,8 +41,9 @@ from kschedctl.reports.explain.together import (
     with_joint_result,
 )
 from kschedctl.reports.explain.workload_overview import (
-    FixFinder,
+    FixScope,
     ListedWorkload,
+    WorkloadRow,
     has_unrelated_causes,
     total_text,
     with_overview,
@@ -202,31 +204,18 @@ def _with_unpatched(fixes: Sequence[FixReport], reports: Sequence[Explanation]) 
     return joined_fixes(fixes, (beside_other_failures(fix, fix.proof) for fix in unpatched))
 
 
-def overview_documents(
-    reports: Sequence[Explanation],
-    context: DocumentContext,
-    find_fixes: FixFinder,
-    *,
-    is_page: bool = False,
-) -> list[ReportDocument]:
-    """Sum up the reports that follow, unless one of them has the only cause. The step is that for all of them."""
-    if len(_without_consequences(reports)) < 2 or root_report(reports) is not None:
-        return []
-    failures = [report for report in reports if report.verdict == "no"]
-    if overview := stuck_overview(reports, context, find_fixes, is_index=is_page):
-        assert overview.diagnostic is not None
-        # The reports that follow have the details of each row.
-        diagnostic = replace(overview.diagnostic, other_causes=overview.diagnostic.unlisted_causes, details=())
-        overview = replace(overview, diagnostic=diagnostic)
-        return [overview if is_page else replace(overview, header_line="", changes=(), is_summary=True)]
-    fixes = find_fixes(()) if len(failures) > 1 else ()
-    document = summary_document(reports, context, fixes)
-    return [replace(document if fixes else without_steps(document), header_line="", changes=(), is_summary=True)]
+class _StuckTable(Struct, frozen=True):
+    """The workloads that lack pods as rows, with the reports behind them, the worst first."""
+
+    reports: Sequence[Explanation]
+    subject: ScreenSubject
+    answer: Answer
+    rows: Sequence[WorkloadRow]
+    leading_reports: Sequence[Explanation]
+    are_unrelated: bool
 
 
-def stuck_overview(
-    reports: Sequence[Explanation], context: DocumentContext, find_fixes: FixFinder, *, is_index: bool = False
-) -> ReportDocument | None:
+def _stuck_table(reports: Sequence[Explanation], *, is_index: bool) -> _StuckTable | None:
     """Tabulate the cluster's workloads if their causes are unrelated. A page's index is a table for one cause too."""
     reports = _worst_first(_without_consequences(reports))
     parts = [(explain_subject(report), explain_answer(report)) for report in reports]
@@ -245,11 +234,60 @@ def stuck_overview(
             for entry in own_answer.blocked
         ]
     )
+    leading = [report for report, _, own in failures if own.blocked[0].workload in rows[0].workloads]
+    return _StuckTable(reports, subject, answer, rows, leading, are_unrelated)
+
+
+def screen_fix_scope(reports: Sequence[Explanation]) -> FixScope:
+    """Return which fixes the one screen for several reports shows."""
+    if root_report(reports) is not None:
+        return None
+    if all(report.verdict != "no" for report in reports):
+        return ()
+    table = _stuck_table(reports, is_index=False)
+    return table.rows[0].workloads if table else ()
+
+
+def overview_fix_scope(reports: Sequence[Explanation], *, is_page: bool) -> FixScope:
+    """Return which fixes `overview_documents` shows."""
+    if not _needs_overview(reports):
+        return None
+    if table := _stuck_table(reports, is_index=is_page):
+        return table.rows[0].workloads if table.are_unrelated else ()
+    return () if sum(report.verdict == "no" for report in reports) > 1 else None
+
+
+def _needs_overview(reports: Sequence[Explanation]) -> bool:
+    return len(_without_consequences(reports)) > 1 and root_report(reports) is None
+
+
+def overview_documents(
+    reports: Sequence[Explanation], context: DocumentContext, fixes: Sequence[FixReport], *, is_page: bool = False
+) -> list[ReportDocument]:
+    """Sum up the reports that follow, unless one of them has the only cause. The step is that for all of them."""
+    if not _needs_overview(reports):
+        return []
+    if overview := stuck_overview(reports, context, fixes, is_index=is_page):
+        assert overview.diagnostic is not None
+        # The reports that follow have the details of each row.
+        diagnostic = replace(overview.diagnostic, other_causes=overview.diagnostic.unlisted_causes, details=())
+        overview = replace(overview, diagnostic=diagnostic)
+        return [overview if is_page else replace(overview, header_line="", changes=(), is_summary=True)]
+    document = summary_document(reports, context, fixes)
+    return [replace(document if fixes else without_steps(document), header_line="", changes=(), is_summary=True)]
+
+
+def stuck_overview(
+    reports: Sequence[Explanation], context: DocumentContext, fixes: Sequence[FixReport], *, is_index: bool = False
+) -> ReportDocument | None:
+    """Lay out the table of workloads that lack pods, if the reports have one."""
+    if (table := _stuck_table(reports, is_index=is_index)) is None:
+        return None
+    reports, rows = table.reports, table.rows
     first = reports[0]
     total = total_text(rows, is_predicted=bool(first.cluster.changes))
-    leading = [report for report, _, own in failures if own.blocked[0].workload in rows[0].workloads]
-    fixes = _with_unpatched(find_fixes(rows[0].workloads if are_unrelated else ()), leading)
-    subject, answer = with_overview(subject, answer, rows, total, fixes)
+    fixes = _with_unpatched(fixes, table.leading_reports)
+    subject, answer = with_overview(table.subject, table.answer, rows, total, fixes)
     warnings = [*subject.warnings, *_other_pods_text(reports[1:], answer)]
     document = ReportDocument(
         header_line=header_line(first, context.now),

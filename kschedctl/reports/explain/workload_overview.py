@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -24,8 +24,8 @@ from kschedctl.reports.model import Blocked, ClusterSummary
 from kschedctl.reports.recency import Staleness
 from kschedctl.reports.wording.follow_up import follow_up_command, object_words
 
-FixFinder = Callable[[Collection[NamedObject]], Sequence[FixReport]]
-"""Returns the fixes for some workloads, or for the whole question if it is given none."""
+FixScope = Collection[NamedObject] | None
+"""The workloads whose fixes a document shows. Empty for the whole question, and None if it needs no further fix."""
 
 _MAX_NAMES: Final = 3
 _MAX_DETAILED_ROWS: Final = 5

@@ -22,13 +22,15 @@ from kschedctl.reports.explain.together import (
     with_joint_result,
 )
 from kschedctl.reports.explain.workload_overview import (
-    FixFinder,
+    FixScope,
     ListedWorkload,
+    WorkloadRow,
     has_unrelated_causes,
     total_text,
     with_overview,
     workload_rows,
 )
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.layout.document import Block, DocumentContext, ReportDocument
 from kschedctl.reports.layout.node_names import NamedNode
@@ -41,23 +43,59 @@ from kschedctl.reports.wording.header import header_line
 from kschedctl.reports.wording.sentences import join_names, schedulable_count_text, together_block
 
 
-def preemption_summary(
-    reports: Sequence[Preemption], context: DocumentContext, find_fixes: FixFinder
-) -> ReportDocument:
-    """Name the pods that preemption does not help, and list the others' victims. A member stands for its pod group."""
+def screen_fix_scope(reports: Sequence[Preemption]) -> FixScope:
+    """Return which fixes `preemption_summary` shows."""
+    if _leading_report(reports) is not None:
+        return None
+    worst_first, subject, answer = _merged(reports)
+    if _passes(worst_first, answer):
+        return None
+    return _rows(worst_first)[0].workloads if _is_overview(reports, subject, answer) else ()
+
+
+def _leading_report(reports: Sequence[Preemption]) -> Preemption | None:
+    """Return the report that covers all replicas of the only workload, or the member that stands for a pod group."""
     first = reports[0]
     if first.replicas is not None and all(_is_covered_by(first, report) for report in reports):
-        return document(first, context)
+        return first
     if first.group is not None and all(report.group == first.group for report in reports):
         failing = [report for report in reversed(reports) if report.evaluated_outcome == "Unschedulable"]
-        return document(min(failing, key=lambda report: not report.fixes, default=first), context)
+        return min(failing, key=lambda report: not report.fixes, default=first)
+    return None
+
+
+def _merged(reports: Sequence[Preemption]) -> tuple[list[Preemption], ScreenSubject, Answer]:
     worst_first = sorted(
         reports, key=lambda report: (report.verdict != "no", report.simulated_answer() == "yes", -report.pod.count)
     )
     subject, answer = merged_diagnosis([(preempt_subject(report), preempt_answer(report)) for report in worst_first])
+    return worst_first, subject, answer
+
+
+def _passes(worst_first: Sequence[Preemption], answer: Answer) -> bool:
+    return worst_first[0].verdict != "no" and answer.simulated == "yes"
+
+
+def _is_overview(reports: Sequence[Preemption], subject: ScreenSubject, answer: Answer) -> bool:
+    are_pending = all(report.pod.exists and not report.pod.running_on for report in reports)
+    return are_pending and has_unrelated_causes(subject, answer)
+
+
+def _rows(reports: Sequence[Preemption]) -> Sequence[WorkloadRow]:
+    return workload_rows([member for report in reports for member in _listed_workloads(report)])
+
+
+def preemption_summary(
+    reports: Sequence[Preemption], context: DocumentContext, fixes: Sequence[FixReport]
+) -> ReportDocument:
+    """Name the pods that preemption does not help, and list the others' victims."""
+    if (leading := _leading_report(reports)) is not None:
+        return document(leading, context)
+    first = reports[0]
+    worst_first, subject, answer = _merged(reports)
     preempting = [report for report in map(_as_applied_together, reports) if report.preempts]
     blocks = list[Block]([_preemptions_table(preempting)] if preempting else [])
-    if worst_first[0].verdict != "no" and answer.simulated == "yes":
+    if _passes(worst_first, answer):
         if were_tried_together(reports):
             subject, answer = with_joint_result(reports, answer)
         else:
@@ -67,14 +105,12 @@ def preemption_summary(
             blocks.append(together_block([each.pod for each in reports], first.cluster, has_replicas=has_replicas))
         decisions = (report.kueue for report in reports if report.kueue and report.kueue.victims)
         subject = with_kueue_subject(subject, next(decisions, None))
-    elif all(report.pod.exists and not report.pod.running_on for report in reports) and has_unrelated_causes(
-        subject, answer
-    ):
-        subject, answer = _as_overview(worst_first, subject, answer, find_fixes)
+    elif _is_overview(reports, subject, answer):
+        subject, answer = _as_overview(worst_first, subject, answer, fixes)
     else:
         if total_figures(reports).scheduled or not were_tried_together(reports):  # otherwise, the headline counts all
             subject = replace(subject, warnings=[*subject.warnings, f"{_total_text(reports)}."])
-        answer = replace(with_all_pending_pods(reports, answer), fixes=find_fixes(()))
+        answer = replace(with_all_pending_pods(reports, answer), fixes=fixes)
     summary = ReportDocument(
         header_line=header_line(first, context.now),
         changes=first.cluster.changes,
@@ -94,13 +130,13 @@ def _as_applied_together(report: Preemption) -> Preemption:
 
 
 def _as_overview(
-    reports: Sequence[Preemption], subject: ScreenSubject, answer: Answer, find_fixes: FixFinder
+    reports: Sequence[Preemption], subject: ScreenSubject, answer: Answer, fixes: Sequence[FixReport]
 ) -> tuple[ScreenSubject, Answer]:
     """Tabulate the pending pods that preemption does not help, and count the others."""
-    rows = workload_rows([member for report in reports for member in _listed_workloads(report)])
+    rows = _rows(reports)
     total = f"{total_text(rows, is_predicted=bool(reports[0].cluster.changes))}, and preemption helps none of them"
     # `preempt` on a workload would evaluate one more replica, so `explain` gives the closer look.
-    subject, answer = with_overview(subject, answer, rows, total, find_fixes(rows[0].workloads))
+    subject, answer = with_overview(subject, answer, rows, total, fixes)
     others = [report for report in reports if report.verdict != "no"]
     evidence = [f"Of the others, {_total_text(others)}."] if others else []
     return replace(subject, evidence=evidence, warnings=(), uncounted_nodes=""), answer
