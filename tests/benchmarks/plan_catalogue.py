@@ -95,7 +95,7 @@ def _measure(command: list[str], types: int) -> str:
         )
         after = os.times()
     seconds = after.children_user + after.children_system - before.children_user - before.children_system
-    cost = f"{report['cost']:.2f} per hour" if report["possible"] else "no plan"
+    cost = f"{report['cost']:.2f} per hour" if report["found"] else "no plan"
     return f"{types} types: {seconds:.1f} CPU seconds, {report['trials']} trials, {cost}"
 
 

@@ -71,8 +71,8 @@ def main(catalogue, pool, *paths):
             ("--shrink", shrunk, {"removed": removed}),
             ("--replace-pool", replaced, {"change": change}),
         ):
-            problems = list(failures(session, report.safety.failing_pools, **action)) if report.possible else []
-            runs[command] += len(SEEDS) * report.possible
+            problems = list(failures(session, report.safety.failing_pools, **action)) if report.found else []
+            runs[command] += len(SEEDS) * report.found
             failed[command] += len(problems)
             print(path, command, report.verdict, *action.values(), problems, flush=True)
     for command, count in runs.items():

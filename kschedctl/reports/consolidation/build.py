@@ -55,7 +55,8 @@ def consolidation_report(
         catalogue=catalog_path,
         headroom=[str(reservation) for reservation in requirements.headroom],
         survives={"nodes": requirements.survival.nodes, "zones": requirements.survival.zones},
-        possible=bool(consolidation.removals),
+        possible=False,  # derived from the verdict
+        found=bool(consolidation.removals),
         priced=has_prices,
         unpriced=list(consolidation.unpriced_nodes),
         total=simulation.session.cluster.nodes.count,

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import UNSET, UnsetType, field
-from msgspec.structs import replace
+from msgspec.structs import force_setattr, replace
 
 from kschedctl.control_plane.workloads.right_sizing import RemarkReason
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
@@ -169,7 +169,8 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     catalogue: Annotated[str | None, doc("The catalog file, if any.")]
     headroom: Annotated[list[str], doc("Resources kept free on every node.")]
     survives: Annotated[dict[str, int], doc("How many nodes and zones may fail at once after the removals.")]
-    possible: Annotated[bool, doc("Whether any node can be removed.")]
+    possible: Annotated[bool, doc("Whether the verdict is yes. Before 0.15, it was what `found` is now.")]
+    found: Annotated[bool | None, doc("Whether the simulation can remove any node. Null before 0.15.")] = None
     priced: Annotated[bool, doc("Whether there are prices. If not, cost is the number of nodes.")]
     total: Annotated[int, doc("Number of nodes before the removals.")]
     cost: Annotated[float, doc("Hourly cost of all nodes.")]
@@ -230,6 +231,16 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
     grown_share: Annotated[float | None, GROWN_SHARE_DOC] = None
 
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if self.found is not None:  # an earlier release's report stays as it was stored
+            force_setattr(self, "possible", self.verdict == "yes")
+
+    @property
+    def is_found(self) -> bool:
+        """Whether the simulation has found a plan, whatever the caveats say."""
+        return self.possible if self.found is None else self.found
+
     @property
     def recommended(self) -> Consolidation:
         """The report itself, unless it is a stored one that has its recommended plan beside the bare minimum."""
@@ -246,7 +257,7 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
-        return self.cluster.answer(self.possible)
+        return self.cluster.answer(self.is_found)
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""

@@ -58,7 +58,8 @@ def plan_report(
         catalogue=catalog_path,
         headroom=[str(reservation) for reservation in requirements.headroom],
         survives={"nodes": requirements.survive_nodes, "zones": requirements.survive_zones},
-        possible=node_plan.meets_requirements and (max_cost is None or node_plan.cost <= max_cost),
+        possible=False,  # derived from the verdict
+        found=node_plan.meets_requirements and (max_cost is None or node_plan.cost <= max_cost),
         priced=catalog.priced,
         cost=round(node_plan.cost, 6),
         max_cost=max_cost,

@@ -69,7 +69,7 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
         tables.append(_added_nodes_table(report))
         if not has_purchase_step(report):
             screen_tables.append(purchase_table(report) if is_about_pools(report) else tables[-1])
-    if tables and report.possible and report.verdict != "no":
+    if tables and report.is_found and report.verdict != "no":
         leading_table = replace(tables[0], notes=list(bound_notes(report)))
         subject = replace(subject, overview=OverviewForm(table=leading_table))
         tables = tables[1:]
@@ -185,7 +185,7 @@ def _added_nodes_table(report: NodePlan) -> Table:
 
 def requirement_rows(report: AnyPlan, suffix: str = "") -> Iterator[tuple[str, str]]:
     """Yield the failures that a plan survives, followed by `suffix`, and the headroom that it keeps."""
-    if report.possible and (failures := failures_text(report)):
+    if report.is_found and (failures := failures_text(report)):
         yield "survives", f"{failures} ({FailMode(report.fail_mode).assumption}){suffix}"
         if workloads := report.safety.already_failing:
             yield "except", f"{workload_names(workloads)}, already at risk today"

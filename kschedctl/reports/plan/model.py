@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import UNSET, UnsetType, field
-from msgspec.structs import replace
+from msgspec.structs import force_setattr, replace
 
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import AnswerSummary, NodesToAdd
@@ -166,9 +166,11 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     catalogue: Annotated[str, doc("The catalog file.")]
     headroom: Annotated[list[str], doc("Resources kept free on every node.")]
     survives: Annotated[dict[str, int], doc("How many nodes and zones may fail at once.")]
-    possible: Annotated[
-        bool, doc("Whether the plan schedules every pod, survives the failures and meets the cost limit.")
-    ]
+    possible: Annotated[bool, doc("Whether the verdict is yes. Before 0.15, it was what `found` is now.")]
+    found: Annotated[
+        bool | None,
+        doc("Whether the plan schedules every pod, survives the failures and meets the cost limit. Null before 0.15."),
+    ] = None
     priced: Annotated[bool, doc("Whether the catalog has prices. If not, cost is the number of nodes.")]
     cost: Annotated[float, doc("Hourly cost of all new nodes.")]
     max_cost: Annotated[float | None, doc("The cost limit, if any.")]
@@ -208,6 +210,16 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
     grown_share: Annotated[float | None, GROWN_SHARE_DOC] = None
 
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if self.found is not None:  # an earlier release's report stays as it was stored
+            force_setattr(self, "possible", self.verdict == "yes")
+
+    @property
+    def is_found(self) -> bool:
+        """Whether the simulation has found a plan, whatever the caveats say."""
+        return self.possible if self.found is None else self.found
+
     @property
     def fixes_for_question(self) -> list[FixReport]:
         """The fixes that were sought for all that fails."""
@@ -216,7 +228,7 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def requested_pods(self) -> int:
         """`pods` without those of the cluster's DaemonSets, which come with the new nodes of a successful plan."""
-        if not (self.possible and self.nodes and self.placed == self.pods):
+        if not (self.is_found and self.nodes and self.placed == self.pods):
             return self.pods
         daemon_sets = (workload for workload in self.workloads if workload.kind == "DaemonSet" and not workload.source)
         return self.pods - sum(workload.wanted for workload in daemon_sets) or self.pods
@@ -235,7 +247,7 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
         plan = self.recommended
         wanted = plan.requested_pods
         figures = placement_figures(wanted, min(plan.placed, wanted), plan.workloads, plan.evictions)
-        if plan.verdict == "no" or not plan.possible:
+        if plan.verdict == "no" or not plan.is_found:
             return figures
         added = [
             NodesToAdd(
@@ -253,7 +265,7 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
         """See `Report.simulated_answer`."""
         if self.replacement is not None and self.replacement.undecided:
             return "undecided"
-        return self.cluster.answer(self.possible)
+        return self.cluster.answer(self.is_found)
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""

@@ -78,7 +78,7 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         allows_for_missing_pods=pool.keeps_capacity,
         state=lambda entry: f"With {target} in pool {pool.pool}, {state_in_plan(report, entry)}",
     )
-    if report.possible and report.verdict != "no":
+    if report.is_found and report.verdict != "no":
         subject = replace(
             subject,
             result=_result_text(report, pool),
@@ -287,7 +287,7 @@ def key_figures(pool: PoolReplacement) -> list[KeyFigure]:
 def fact_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str, str]]:
     """Yield the pool before and after."""
     best = pool.options[0]
-    is_usable = report.possible and report.verdict != "no"
+    is_usable = report.is_found and report.verdict != "no"
     yield "today", _today_text(pool)
     yield "after" if is_usable else "tried", _nodes_text(best.count, best.node_type) + _cost_text(best.cost)
     if len(pool.zones) > 1:

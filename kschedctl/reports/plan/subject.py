@@ -111,7 +111,7 @@ def _result(report: NodePlan) -> str:
         return f"{unscheduled_count} of {pods} cannot be scheduled even with new nodes"
     if growth := estimated_growth(report):
         return f"{estimate_clause(growth)}; {fullness_after(growth.if_all_grow)}"
-    if report.growth and report.pools and report.possible and not report.cluster.scale_up:
+    if report.growth and report.pools and report.is_found and not report.cluster.scale_up:
         action = f"Add {purchase_text(report)}" if report.nodes else "No new nodes needed"
         fullness = fullness_after(report.pools, {added.pool for added in report.nodes})
         return f"{action} for {report.growth.percent:g}% growth; {fullness}"
@@ -120,7 +120,7 @@ def _result(report: NodePlan) -> str:
         if failures := not report.pods and failures_text(report):
             return f"{action} to survive {failures}"
         return f"{action}: {pods} scheduled"
-    if not report.possible:
+    if not report.is_found:
         return f"Scheduling {pods} takes {added}, over the limit of {format_price(report.max_cost or 0)}"
     if report.failed_without and not report.pending_without:
         return f"Add {purchase_text(report)} to survive {failures_text(report)}"
@@ -203,7 +203,7 @@ def _is_ready_to_buy(report: NodePlan) -> bool:
 
 
 def _steps(report: NodePlan) -> Iterator[NextStep]:
-    if report.possible:
+    if report.is_found:
         if _is_ready_to_buy(report):
             instruction = purchase_instruction(report) if has_purchase_step(report) else "Add the nodes in the table"
             lacks_spare = any(pools_without_spare_node(report)) and not any(report.survives.values())

@@ -223,7 +223,7 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
     cost = sum(bought["count"] * by_name[bought["shape"]]["pricePerHour"] for bought in report["nodes"])
     if not math.isclose(cost, report["cost"], abs_tol=1e-9):
         yield f"the nodes cost {cost}, but the report says {report['cost']}"
-    if report["bound"] is not None and report["possible"] and report["bound"] > cost + 1e-6:
+    if report["bound"] is not None and report["found"] and report["bound"] > cost + 1e-6:
         yield f"the nodes cost {cost}, less than the lower bound {report['bound']}"
     bought = Counter(
         f"{node['shape']}-{node['zone']}" if node["zone"] else node["shape"]
@@ -260,8 +260,8 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
     placed = sum(sum(workload["nodes"].values()) for workload in report["workloads"])
     if placed != report["placed"]:
         yield f"{placed} pods are scheduled, but the report says {report['placed']}"
-    if report["possible"] != (report["placed"] == report["pods"] and not report["failed"]):
-        yield "feasible, but pods are pending" if report["possible"] else "infeasible, but no pod is pending"
+    if report["found"] != (report["placed"] == report["pods"] and not report["failed"]):
+        yield "feasible, but pods are pending" if report["found"] else "infeasible, but no pod is pending"
 
 
 def _planned(world: World, key: str, name: str) -> Pod:

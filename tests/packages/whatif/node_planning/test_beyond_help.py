@@ -36,7 +36,7 @@ def local_store(*hosts, spare=0):
 
 
 def added(report):
-    return sum(row["count"] for row in report["nodes"]) if report["possible"] else None
+    return sum(row["count"] for row in report["nodes"]) if report["found"] else None
 
 
 def names(workloads):

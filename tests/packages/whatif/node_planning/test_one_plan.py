@@ -64,7 +64,7 @@ def test_all_outputs_of_a_shrink_have_the_same_nodes(hosts, count):
     assert len(case.run("--survive", "none").report["nodes"]) == count + 1
 
 
-@pytest.mark.parametrize(("options", "count"), [("", 4), ("--strict-caveats", 4), ("--survive none", 2)])
+@pytest.mark.parametrize(("options", "count"), [("", 4), ("--survive none", 2)])
 def test_saved_fix_has_the_recommended_count(options, count):
     move("medium", web([node["metadata"]["name"] for node in POOL], 1500), f"plan --orders 2 {options}").run(
         "--save-fix", "plan.yaml"

@@ -68,4 +68,4 @@ def test_volume_in_a_lost_zone_does_not_stop_the_plan_for_another_workload(chang
     objects = [*POOL, *DATABASE, *local_volume("a1"), *app("web", *NODES, cpu=1500)]
     report = Case(f"{PLAN} --survive zones=1 {change}", objects).report()
     assert [workload["name"] for workload in report["safety"]["alreadyFailing"]] == accepted
-    assert report["possible"] is bool(accepted)
+    assert report["found"] is bool(accepted)

@@ -46,7 +46,7 @@ def test_larger_nodes_with_more_room_after_a_loss_are_accepted(seed):
     members, apps = generated_pool(seed)
     others = [labeled(m.node(name, cpu=16000), {"pool": "other"}) for name in "xy"]
     batch = app("batch", *"x" * 15, *"y" * 2, cpu=1000, pod={"nodeSelector": {"pool": "other"}})
-    assert move("large:3", [*others, *apps, *batch], SAFE_PLAN, nodes=members).report()["possible"]
+    assert move("large:3", [*others, *apps, *batch], SAFE_PLAN, nodes=members).report()["found"]
 
 
 @pytest.mark.sampled
@@ -59,4 +59,4 @@ def test_pending_pod_beyond_help_changes_no_plan(options, seed):
     cluster = [*members, labeled(m.node("spare"), {TYPE: "medium"}), *apps]
     command = f"plan --orders 1 --no-fixes {options}"
     healthy, troubled = (Case(command, [*cluster, *extra]).report() for extra in ([], BEYOND_HELP[seed]))
-    assert (troubled["possible"], troubled["nodes"]) == (healthy["possible"], healthy["nodes"])
+    assert (troubled["found"], troubled["nodes"]) == (healthy["found"], healthy["nodes"])

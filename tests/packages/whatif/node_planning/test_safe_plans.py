@@ -69,7 +69,7 @@ def test_cluster_that_survives_no_loss_today_has_no_safety_to_keep():
 @pytest.mark.parametrize("survive", ["nodes=1", "today"])
 def test_failure_of_another_pool_is_only_noted(ask, survive):
     report = ask(f"--survive {survive}", [*WEB, *STORE]).report
-    assert (report["possible"], pool_size(report), names(report["safety"]["alreadyFailing"])) == (True, 3, ["store"])
+    assert (report["found"], pool_size(report), names(report["safety"]["alreadyFailing"])) == (True, 3, ["store"])
 
 
 def test_failure_in_the_pool_itself_must_be_survived_if_that_is_asked():

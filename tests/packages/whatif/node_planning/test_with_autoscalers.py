@@ -19,7 +19,7 @@ def plan(request, in_tmp_path):
         cluster = [*nodes, *AUTOSCALERS[request.param](nodes, spare)]
         types = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": [shape]}
         report = cli.ask_json("plan --catalogue types.json --autoscale", cluster, release, types=types).report
-        return report["possible"], report["cost"]
+        return report["found"], report["cost"]
 
     return run
 
