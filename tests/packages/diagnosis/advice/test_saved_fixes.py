@@ -78,7 +78,7 @@ def test_new_nodes_can_copy_a_node_that_the_question_removes(ask, question):
 @pytest.mark.parametrize(("autoscaler", "kind"), [("karpenter", "json-patch"), ("cluster-autoscaler", "pool-limit")])
 def test_higher_pool_limit_comes_with_counting_the_new_nodes(ask, autoscaler, kind):
     release = [m.deployment("large", 30, m.pod_spec(3000))]
-    options = "--orders 1 --allow-caveat autoscaler-not-modeled"
+    options = "--orders 1 --no-autoscale --allow-caveat autoscaler-not-modeled"
     fix = first_fix(ask, f"simulate -c {AUTOSCALING}/{autoscaler}.yaml -f r.json {options}", r=release)
     assert {key for change in fix["changes"] for key in change["entry"]} == {kind, "autoscale"}
 

@@ -99,13 +99,15 @@ def test_report_of_an_earlier_release_shows_its_findings(report_of):
 
 def test_survival_keeps_the_title_that_names_its_junit_case(report_of):
     report = report_of({"survives": {"zones": 1}}, [api(1, 100)])
-    assert report.scenarios[0].expectations[0].title.endswith("(Node objects deleted)")
+    (survival,) = (each for each in report.scenarios[0].expectations if each.rule == "survives")
+    assert survival.title.endswith("(Node objects deleted)")
 
 
 @pytest.mark.parametrize("name", ["PDB", "drain"])
 def test_blocked_drain_lists_the_advice_of_its_cause(report_of, name):
     (scenario,) = report_of(*FAILURES[name][:2]).scenarios
-    assert scenario.expectations[0].next_steps == [f"To drain a1: {scenario.causes[0].cause.next_step}"]
+    (drainable,) = (each for each in scenario.expectations if each.rule == "drainable")
+    assert drainable.next_steps == [f"To drain a1: {scenario.causes[0].cause.next_step}"]
 
 
 def test_annotation_about_several_workloads_has_a_cause_and_names_all(report_of):
