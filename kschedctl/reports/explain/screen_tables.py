@@ -58,8 +58,8 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     is_daemon_set = workload is not None and workload.kind == "DaemonSet" and bool(report.running or report.replicas)
     if report.reasons and not (is_daemon_set and report.scheduled):  # each of its pods has only one node
         yield nodes_table(report)
-    if report.verdict != "no" and report.together is None:
-        yield FactList.from_pairs(equivalent_pod_rows(report.pod))
+    if report.verdict != "no":
+        yield FactList.from_pairs(equivalent_pod_rows(report.pod, fit_together=report.together is not None))
     if report.verdict != "no" and report.running is None:  # these notes concern the imagined pod
         yield FactList.from_pairs(labeled_lines("note", report.surprises))
 

@@ -45,12 +45,14 @@ def subject_text(pod: PodSummary) -> str:
     return f"{pod_description} ({count_text})"
 
 
-def equivalent_pod_rows(pod: PodSummary, *, show_all: bool = False) -> list[tuple[str, str]]:
-    """Name the pods that share a report, which may not all fit together."""
+def equivalent_pod_rows(
+    pod: PodSummary, *, show_all: bool = False, fit_together: bool = False
+) -> list[tuple[str, str]]:
+    """Name the pods that share a report."""
     if not pod.equal_pods:
         return []
     names = join_names(pod.equal_pods, len(pod.equal_pods) if show_all else _MAX_NAMES)
-    return [("same for", f"{names} (each evaluated alone)")]
+    return [("same for", names if fit_together else f"{names} (each evaluated alone)")]
 
 
 def never_preempts_text(cause: RootCause | None) -> str:

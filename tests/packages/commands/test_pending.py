@@ -101,7 +101,8 @@ def test_equivalent_pods_share_a_single_report(run, verb):
     assert report["pod"]["equalPods"] == ["small-2", "small-3"]
     result = run(verb, "-c", write_yaml("cluster.yaml", [*NODES, *SMALL]))
     assert result.out.startswith("✓ default/small-1 and 2 equivalent pods ")
-    assert "small-2 and small-3 (each evaluated alone)" in result.out
+    assert "small-2 and small-3" in result.out
+    assert ("each evaluated alone" in result.out) == (verb == "preempt")
 
 
 def test_random_tie_break_reports_equivalent_pods_separately(run):

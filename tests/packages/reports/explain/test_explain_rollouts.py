@@ -105,10 +105,9 @@ def test_suggested_fix_depends_on_deployment_strategy(run, strategy, terminating
     assert advice in " ".join(run("explain", manifest, "-c", cluster, "-o", "wide").out.split())
 
 
-def test_several_pods_get_a_runnable_simulate_command_hint(run):
+def test_several_pods_fail_together_as_in_simulate(run):
     pods = write_list("pods.json", [pod("a", cpu="3"), pod("b", cpu="3")])
 
-    result = run("explain", pods, "-c", write_list("cluster.json", BASE))
-    (command,) = (line for line in result.out.splitlines() if "kschedctl simulate" in line)
+    cluster = write_list("cluster.json", BASE)
 
-    assert (result.code, run(*command.split()[1:]).code) == (0, 1)
+    assert [run(command, "-f", pods, "-c", cluster).code for command in ("explain", "simulate")] == [1, 1]
