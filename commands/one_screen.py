@@ -23,5 +23,7 @@ def one_screen(
     fixes: Sequence[FixReport] = (),
 ) -> Iterator[str]:
     """Render the one report that the others follow from, or else a summary with the fixes for all of them."""
+    if len(reports) < 2:
+        return write_report(reports, display)
     document = joint_document(masked(reports), document_context(display), masked(fixes))
     return write_report(reports, display) if document is None else write_report([], display, [document])

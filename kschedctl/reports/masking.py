@@ -24,7 +24,7 @@ _SIGNS_OF_A_VALUE: Final = (
     *(b"Hook", b"lifecycle hook", b" probe ", b"Container failed with"),  # a workload's own output
     MASK.encode(),
 )
-_URL_WITH_SECRET: Final = rb'://[^\s"]*[@?]'
+_URL_WITH_SECRET: Final = rb':/[^\s"]*[@?]'
 _TO_BE_APPLIED: Final = ("command", "commands", "further_commands", "patch", "entry")
 """The fields that a reader pastes or applies."""
 

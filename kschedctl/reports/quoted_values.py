@@ -94,7 +94,7 @@ def _learn_values(parts: Iterable[object], texts: Iterable[str], known: KnownSec
         elif isinstance(part, QuotedRecord):  # a report of an earlier release has the output of hooks and probes
             masks[part.message] = without_hook_output(part.reason, part.message)
     for text in texts:
-        if " " in text or "://" in text:
+        if " " in text or ":/" in text:
             known.names.update(re.findall(_REJECTED_NAME, text))
             masks.update(_masks_in(text))
     for value, mask in masks.items():

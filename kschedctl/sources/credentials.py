@@ -12,7 +12,8 @@ STRING: Final = r'"(?:[^"\\]|\\.)*"'
 ERROR_TYPE: Final = "(?:Invalid|Unsupported|Duplicate) value|Not found"
 FIELD_ERROR: Final = rf"\b({ERROR_TYPE}): ({STRING}|[\[{{].*[\]}}]|-?\d[^:]*)"
 """The API server's form of an error, with its type and the value."""
-URL: Final = r"""\b\w+://[^\s"']+"""
+URL: Final = r"""\b(?:\w+://|https?:/)[^\s"']+"""
+"""A URL that is given as a file loses a slash."""
 _NAME: Final = (
     r"(?i:(?:access|account|api|private|secret)[-_]?key|passw(?:or)?d|(?<![a-z])pass|pwd|signature"
     r"|(?P<ambiguous>secret|token))"
@@ -25,10 +26,6 @@ _AUTHORIZATION: Final = r"""(?i)(authorization[\\"']*[:=][ \[\\"']*(?:basic|bear
 _DATABASE_LOGIN: Final = r""":[^\s"']{1,256}(?=@(?:tcp[46]?|unix)\()"""
 """The password in a data source name of Go's MySQL driver, which has no scheme."""
 _NAME_ENDINGS: Final = (b"key", b"password", b"passwd", b"pass", b"pwd", b"signature", b"secret", b"token")
-_SIGNS_OF_A_CREDENTIAL: Final = (
-    *(ending + separator for ending in _NAME_ENDINGS for separator in (b"=", b"\\")),
-    *(b"authorization", b"@tcp", b"@unix"),
-)
 _VARIABLE: Final = r"\$[{(]\w+[})]|\$[A-Z_]+\b|\$?\{\{[ .\w]+\}\}|<[-a-zA-Z_ ]+>"
 _WORD: Final = r"[a-z]{0,20}(?:[A-Z][a-z]{1,15}){0,5}[A-Z]{0,3}|[a-z]{0,3}\d{1,5}[a-zA-Z]{0,2}"
 """A word in lowercase or camel case, or a short number with a prefix or unit, such as `v1` or `512Mi`."""
@@ -84,7 +81,10 @@ def mask_settings(text: str) -> str:
 def may_have_credential(encoded: bytes) -> bool:
     """Return whether `mask_settings` could change a text in some JSON. This is far quicker than its patterns."""
     lowercase = encoded.lower()
-    return any(sign in lowercase for sign in _SIGNS_OF_A_CREDENTIAL)
+    # An escaped quote ends the name in JSON that is nested in a text.
+    before_separators = (*lowercase.split(b"=")[:-1], *lowercase.split(b"\\")[:-1])
+    has_name = any(text.endswith(_NAME_ENDINGS) for text in before_separators)
+    return has_name or any(sign in lowercase for sign in (b"authorization", b"@tcp", b"@unix"))
 
 
 def mask_program_output(output: str, context: str) -> str:

@@ -205,6 +205,16 @@ def test_secret_in_any_field_of_a_pod_is_hidden(seed):
     run_and_search(canary, line, "-o", generator.choice(formats_of(line)))
 
 
+@pytest.mark.parametrize("option", ["-c", "-f", "--changes", "--scheduler-config"])
+def test_url_in_place_of_a_file_has_no_login(option):
+    canary = canary_of(option)
+    write_inputs("none", canary)
+
+    result = run_and_search(canary, LINES["simulate"], option, f"https://app:{canary}@files.invalid/a?key={canary}")
+
+    assert "files.invalid" in result.stderr
+
+
 def test_assistant_gets_no_secret(in_tmp_path):
     canary = canary_of("mcp")
     write("cluster.yaml", cluster(canary))
