@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.builders import HOST, ZONE
+from tests.support.cases import patched
 from tests.support.own_formats import VERSION, catalogue, scenario
 from tests.support.two_zones import NODES, QUOTA, USER, WEB, pdb, pv, pvc
 from tests.support.whatif import node, owned_replica_set, pod, replica, workload
@@ -19,6 +20,8 @@ WITH_VOLUME = [
     BOUND,
     replica("w", "a", volumes=USER["spec"]["volumes"]),
 ]
+EXPORTED_NODES = [patched(each, metadata={"creationTimestamp": "2026-01-01T00:00:00Z"}) for each in NODES]
+"""A handwritten cluster is taken to have no DaemonSets and wide attach limits."""
 FOREVER = [{"operator": "Exists"}]
 
 
@@ -53,7 +56,7 @@ def files(expectations, **fields):
     ],
 )
 def test_survival_check_has_the_same_caveats_as_a_node_failure(ask, command, objects, mode, expected):
-    cluster = [*NODES, pdb(maxUnavailable=1), *objects]
+    cluster = [*EXPORTED_NODES, pdb(maxUnavailable=1), *objects]
     assert codes(ask(f"simulate -c c.json --remove-node a --fail-mode {mode}", c=cluster)[1]) == expected
     flags = f"--survive nodes=1 --fail-mode {mode}" if command.startswith("plan") else ""
     assert (
@@ -64,9 +67,8 @@ def test_survival_check_has_the_same_caveats_as_a_node_failure(ask, command, obj
 @pytest.mark.parametrize("check", ["drainable", "upgradable"])
 @pytest.mark.parametrize(("drained", "absent"), [("a", True), ("b", False)])
 def test_drain_checks_report_caveats_only_for_evicted_pods(ask, check, drained, absent):
-    report = ask("gate g.json -c c.json", c=[*NODES, pdb(maxUnavailable=1), *WITH_VOLUME], **files({check: drained}))[
-        1
-    ]
+    cluster = [*EXPORTED_NODES, pdb(maxUnavailable=1), *WITH_VOLUME]
+    report = ask("gate g.json -c c.json", c=cluster, **files({check: drained}))[1]
     assert ("kind-absent" in codes(report)) == absent
 
 
@@ -144,7 +146,7 @@ def test_caveat_if_new_nodes_are_needed_but_daemon_sets_are_missing(ask, check, 
         "shapes": [{"name": "large", "file": "n.json", "pricePerHour": 1}],
     }
     inputs = {
-        "c": [*NODES, replica("w", "a")],
+        "c": [*EXPORTED_NODES, replica("w", "a")],
         "n": node("large", cpu="8"),
         "k": types,
         "m": pod("p", cpu=cpu),
