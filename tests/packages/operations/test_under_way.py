@@ -176,7 +176,7 @@ def test_doubt_is_accepted_by_its_id_or_by_the_one_that_it_had(neighbors, accept
 
 
 def test_shrink_does_not_count_surge_pods():
-    report = ask("plan --shrink", [*deployment("web", ["a1"]), *surging()])
+    report = ask("plan --shrink --survive none", [*deployment("web", ["a1"]), *surging()])
 
     assert (len(report["nodes"]), named_by("assumed-finished", report)) == (1, ["engine"])
 

@@ -141,7 +141,7 @@ def test_total_of_check_names_the_events_of_different_risks():
 
 def test_plan_says_that_it_removes_the_last_node_of_a_zone():
     nodes = [pool_node("a1"), pool_node("a2"), pool_node("b1", "other", zone="b")]
-    screen = cli.ask("plan --shrink -j1 --keep a1 --keep a2", [*nodes, *app("web", "a1", "a2")]).stdout
+    screen = cli.ask("plan --shrink --survive none -j1 --keep a1 --keep a2", [*nodes, *app("web", "a1", "a2")]).stdout
     assert "remains in zone b" in " ".join(screen.split())
 
 

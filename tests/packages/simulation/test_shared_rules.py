@@ -65,7 +65,9 @@ def test_drain_of_an_unreachable_node_waits_unless_skipped(ask, seconds, warned)
     assert ("drain-stuck-terminating" in caveats(ask(command, c=RUNNING)[1])) == warned
 
 
-@pytest.mark.parametrize("command", ["drain a", "simulate --remove-node a", "gate g.json", "plan --shrink"])
+@pytest.mark.parametrize(
+    "command", ["drain a", "simulate --remove-node a", "gate g.json", "plan --shrink --survive none"]
+)
 @pytest.mark.parametrize(("pods", "code"), [("2", 0), ("1", 1)])
 def test_only_an_exceeded_quota_rejects_replacements(ask, command, pods, code):
     quota = manifest("ResourceQuota", spec={"hard": {"pods": pods}})

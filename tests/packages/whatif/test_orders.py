@@ -179,7 +179,7 @@ def test_unchosen_fail_mode_is_unknown_only_if_the_modes_disagree(ask, command, 
     _, report = ask(f"{command} -c c.json", c=spread_over_zones(), **files)
     assert (report["verdict"], unknown_codes(report)) == ("unknown", {"fail-mode-assumed"})
     assert unknown_codes(ask(f"{command.replace('open', 'gone')} {chosen} -c c.json")[1]) == set()
-    assert unknown_codes(ask(f"{command} --orders 1 -c c.json")[1]) == set()
+    assert unknown_codes(ask(f"{command} --orders 1 -c c.json")[1]) == {"fail-mode-assumed"}
     assert unknown_codes(ask(f"{command} -c c.json", c=spread_over_zones(nodeTaintsPolicy="Honor"))[1]) == set()
 
 

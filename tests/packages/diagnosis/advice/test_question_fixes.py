@@ -189,7 +189,7 @@ def test_plan_uses_the_types_of_the_nodes_without_a_catalogue(ask):
     assert sum(added["count"] for added in report["nodes"]) == 2
 
 
-@pytest.mark.parametrize(("flags", "lost"), [("", ["zone", "node"]), ("--survive nodes=1", [])])
+@pytest.mark.parametrize(("flags", "lost"), [("--survive none", ["zone", "node"]), ("--survive nodes=1", [])])
 def test_shrink_names_the_failures_that_are_no_longer_survived(ask, flags, lost):
     _, report = ask(f"plan --shrink -c c.json {flags}", c=[*pool("abcd"), *apps({"web": "1500m"}, "abcd")])
     assert report["nodes"]

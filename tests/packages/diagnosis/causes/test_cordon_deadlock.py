@@ -78,6 +78,6 @@ def test_shrink_counts_protected_nodes_that_drain_would_empty(is_protected, expe
     cluster = [m.node("a"), m.node("b"), m.stateful_set("db", 2, m.pod_spec(100)), *pods]
     for node in cluster[:2] if is_protected else ():
         node["metadata"]["annotations"] = {"cluster-autoscaler.kubernetes.io/scale-down-disabled": "true"}
-    report = run("plan", cluster, flags=("--shrink", *JSON)).report
+    report = run("plan", cluster, flags=("--shrink", "--survive", "none", *JSON)).report
     assert (len(report["nodes"]), report["drainable"]) == expected
     assert run("drain", cluster, flags=("a", *JSON)).report["completes"]

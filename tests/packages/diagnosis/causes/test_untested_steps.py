@@ -117,7 +117,7 @@ def test_shrink_has_a_command_unless_all_nodes_are_full(cpu, selector, command):
     nodes = [m.node(f"a{index}") for index in range(3)]
     web = m.deployment("web", 3, m.pod_spec(cpu, nodeSelector=selector))
 
-    screen = cli.ask("plan --shrink", [*nodes, *on_nodes(web, "a0", "a1", "a2")]).text
+    screen = cli.ask("plan --shrink --allow-caveat kind-absent", [*nodes, *on_nodes(web, "a0", "a1", "a2")]).text
 
     assert [each for each in ("kubectl drain", "kschedctl drain") if each in screen] == [command] * bool(command)
 

@@ -67,7 +67,7 @@ HEALTHY = {
     "upgrade": (Case("drain a1 --replace", CLUSTER), NODE_DELETION),
     "check": (Case("check", CLUSTER), CHECK),
     "plan": (Case("plan", CLUSTER, POD), RELEASE),
-    "shrink": (Case("plan --shrink", CLUSTER), NODE_DELETION),
+    "shrink": (Case("plan --shrink --survive none", CLUSTER), NODE_DELETION),
     "replace a pool": (move("large:2", WEB, "plan"), NODE_DELETION | REPLICAS),
 }
 """Questions that pass, each with the kinds that could change that."""

@@ -89,7 +89,7 @@ def test_cordoned_node_needs_no_update():
 
 @pytest.mark.parametrize(("expression", "verdict", "removed"), [("false", "yes", 1), (UNDECIDED, "unknown", 2)])
 def test_shrink_keeps_only_the_nodes_with_a_refused_eviction(expression, verdict, removed):
-    report = report_of("plan --shrink", *WEB, *policy(expression, *EVICTION), nodes=NODES[:3])
+    report = report_of("plan --shrink --survive none", *WEB, *policy(expression, *EVICTION), nodes=NODES[:3])
 
     assert (report["verdict"], len(report["nodes"])) == (verdict, removed)
 
@@ -104,7 +104,7 @@ def test_shrink_counts_what_replacement_pods_request(overhead, removed):
         item | {"spec": item["spec"] | {"overhead": {"cpu": "2"}}} if item["kind"] == "Pod" else item for item in web
     ]
 
-    assert len(report_of("plan --shrink", *web, runtime_class, nodes=NODES[:2])["nodes"]) == removed
+    assert len(report_of("plan --shrink --survive none", *web, runtime_class, nodes=NODES[:2])["nodes"]) == removed
 
 
 @pytest.mark.parametrize(

@@ -203,7 +203,7 @@ def test_cluster_without_an_autoscaler_reports_no_scale_down_blockers(ask):
 )
 def test_plan_shrink_keeps_nodes_that_the_autoscaler_would_not_remove(ask, cluster, removed):
     accepted = "--allow-caveat no-pods --allow-caveat host-path-data"
-    _, report = ask(f"plan --shrink --keep n2 -c cluster.json {accepted}", cluster=cluster)
+    _, report = ask(f"plan --shrink --survive none --keep n2 -c cluster.json {accepted}", cluster=cluster)
     assert len(report["nodes"]) == removed
 
 

@@ -134,5 +134,5 @@ def test_plan_names_the_workloads_that_it_gathers_on_one_node(ask, nodes, expect
     _, owner = s.deployment("web", 2)
     owner["metadata"].pop("ownerReferences")
     pods = [s.pod(f"web-{index}", owner, on=node) for index, node in enumerate(nodes)]
-    _, report = ask("plan --shrink -c c.json", c=[s.node("a"), s.node("b"), owner, *pods])
+    _, report = ask("plan --shrink --survive none -c c.json", c=[s.node("a"), s.node("b"), owner, *pods])
     assert (len(report["nodes"]), len(report["onOneNode"])) == (1, expected)

@@ -48,7 +48,7 @@ def test_release_that_disrupts_nodes_is_unknown(ask, old, new, disrupts):
 @pytest.mark.parametrize(("disruption", "verdict"), [(OPEN, "can remove"), (FROZEN, "removes no node")])
 def test_shrink_leads_with_the_autoscaler_and_its_budget(ask, disruption, verdict):
     ask("drain a -c c.json", c=[*RUNNING, node_pool(disruption)])
-    output = cli.run("plan", "--shrink", "-c", "c.json").stdout
+    output = cli.run("plan", "--shrink", "--survive=none", "--allow-caveat=kind-absent", "-c", "c.json").stdout
     assert f"Karpenter {verdict}" in output.splitlines()[0]
     assert "budgets[0]" in output.partition("Next step")[0]
 
