@@ -165,8 +165,7 @@ def test_pod_with_node_name_gets_scheduler_bypass_caveat(run, verb):
     reported = "spec.nodeName is set to n1, so kube-scheduler never sees this pod"
     assert "The kubelet of n1 admits or rejects it" in text_of(result)
     assert reported in text_of(result)
-    assert result.code == 0
-    assert run(verb, *inputs([pod("web", "n1")])).code == 2
+    assert result.code == 2
     assert caveats_of(run(verb, *inputs([pod("web", "n1")]), "-o", "json")) == ["node-name-set"]
 
 

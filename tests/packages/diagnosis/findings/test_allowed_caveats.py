@@ -13,14 +13,13 @@ ALL = {"schedulable": "all"}
 ENFORCED = "node(s) didn't match scheduler-enforced node affinity"
 
 
-@pytest.mark.parametrize(("cpu", "verdict"), [("1", 0), ("9", 1)])
+@pytest.mark.parametrize(("cpu", "verdict"), [("1", "yes"), ("9", "no")])
 @pytest.mark.parametrize("command", ["explain", "simulate", "capacity", "gate gate.json"])
-@pytest.mark.usefixtures("certain_answers")
 def test_allow_caveat_lets_an_unknown_version_pass(ask, command, cpu, verdict):
     line = f"{command} -f web.json -c cluster.json"
-    with pytest.raises(cli.NoAnswerError, match="--allow-caveat unknown-version"):
-        ask(f"{line} --allow-caveat no-pods", cluster=OLD, web=pod("web", cpu=cpu), gate=scenario(ALL))
-    assert ask(f"{line} --allow-caveat unknown-version")[0] == verdict
+    _, report = ask(f"{line} --allow-caveat no-pods", cluster=OLD, web=pod("web", cpu=cpu), gate=scenario(ALL))
+    assert report["verdict"] == ("unknown" if verdict == "yes" else "no")
+    assert ask(f"{line} --allow-caveat unknown-version")[1]["verdict"] == verdict
 
 
 def sweep_of(*files, **fields):

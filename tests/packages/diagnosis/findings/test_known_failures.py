@@ -122,9 +122,8 @@ def test_no_from_the_simulation_is_a_finding_too(report_of, command):
 def test_unknown_never_has_a_check_mark(run_given, report_of, command):
     typo = Input([], [m.pod("probe", SPEC | {"nodeSelecter": {}})])
     exit_code, out = run_given(command, typo)
-    assert (exit_code, out[0]) == (0, "!")
+    assert (exit_code, out[0]) == (2, "!")
     assert report_of(command, typo)[1]["verdict"] == "unknown"
-    assert run_given(command, typo)[0] == 2
 
 
 def test_blocker_outranks_an_unknown(run_given, command):

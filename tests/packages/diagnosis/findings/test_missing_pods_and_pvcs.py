@@ -43,12 +43,9 @@ PARTIAL = {
 
 @pytest.mark.parametrize("command", ["explain", "preempt"])
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
-@pytest.mark.usefixtures("certain_answers")
 def test_no_pending_pods_is_unknown(in_tmp_path, command, items, code):
-    report = cli.run(command, *export(items)).report
+    report = cli.run(command, *export(items), exit_codes=[2]).report
     assert (report["verdict"], [finding["code"] for finding in report["findings"]]) == ("unknown", [code])
-    with pytest.raises(cli.NoAnswerError):
-        cli.run(command, *export(items))
     assert cli.run(command, *export(items), "--allow-caveat", code).report["verdict"] == "yes"
 
 
@@ -114,13 +111,11 @@ DISRUPTIONS = [
 
 @pytest.mark.parametrize("text", DISRUPTIONS)
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
-@pytest.mark.usefixtures("certain_answers")
 def test_disruption_is_unknown_if_pods_are_missing(in_tmp_path, text, items, code):
     arguments = [*question(text), *export(items)]
     *result, table = answer(*arguments)
-    assert result == [0, "unknown", "!"]
+    assert result == [2, "unknown", "!"]
     assert table.startswith("! Cannot tell")
-    assert answer(*arguments)[0] == 2
     assert "Cannot tell" not in answer(*arguments, "--allow-caveat", code)[3]
 
 
@@ -261,5 +256,5 @@ def test_cluster_info_dump_cannot_show_that_new_pods_are_admitted(in_tmp_path):
     ]
     Path("dump.txt").write_text("\n".join([page("Node", NODES), *pages]))
     arguments = ["-c", "dump.txt", "--kubernetes-version", "1.34"]
-    assert answer(*question("gate -f new.json"), *arguments)[:2] == (0, "unknown")
+    assert answer(*question("gate -f new.json"), *arguments)[:2] == (2, "unknown")
     assert answer("explain", *arguments)[:2] == (0, "yes")

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
 CONTROL_PLANE = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
 
 
-STRICT_JSON = ("-n", m.NAMESPACE, "-o", "json")
+JSON_OPTIONS = ("-n", m.NAMESPACE, "-o", "json")
 
 
 def code_and_reports(result):
@@ -74,7 +74,7 @@ def test_explain_reports_every_node_that_a_daemon_set_skips(run, fields, nodes, 
             "--node",
             "b1",
             *input_options([*BASE, m.node("b1", tainted=True), agent, *pods]),
-            *STRICT_JSON,
+            *JSON_OPTIONS,
         )
     )
     assert (code, objects_of(report, "daemonset-skips-nodes")) == (0, [["agent"]] * is_reported)
@@ -105,7 +105,7 @@ RELATED = {"related": {"apiVersion": "v1", "kind": "Pod", "namespace": m.NAMESPA
     ],
 )
 def test_recent_preemption_is_reported_once_the_replacement_runs(run, cluster, objects):
-    code, (report,) = code_and_reports(run("explain", "deploy/web", *input_options(cluster), *STRICT_JSON))
+    code, (report,) = code_and_reports(run("explain", "deploy/web", *input_options(cluster), *JSON_OPTIONS))
     assert (code, objects_of(report, "recently-preempted")) == (0, objects)
 
 
@@ -122,7 +122,7 @@ def test_preempted_pod_is_traced_by_name_without_its_controller_in_the_input(run
     pod = running(m.workload(kind, name, SPEC), "replacement", SPEC) | {"status": {"phase": "Running"}}
     pod["metadata"]["labels"] = {}
     _, (report,) = code_and_reports(
-        run("explain", "replacement", *input_options([*preemption(victim), pod]), *STRICT_JSON)
+        run("explain", "replacement", *input_options([*preemption(victim), pod]), *JSON_OPTIONS)
     )
     assert objects_of(report, "recently-preempted") == [[name, "crunch"]] * is_own
 
@@ -138,7 +138,7 @@ def test_redacted_snapshot_keeps_the_preemption(run, capsys, fields):
     assert "web" not in text.replace("webhook", "")
     (name,) = (item["metadata"] for item in json.loads(text)["items"] if item["kind"] == "Deployment")
     _, (report,) = code_and_reports(
-        run("explain", f"{name['namespace']}/deploy/{name['name']}", "-c", "c.json", *STRICT_JSON)
+        run("explain", f"{name['namespace']}/deploy/{name['name']}", "-c", "c.json", *JSON_OPTIONS)
     )
     assert list(map(len, objects_of(report, "recently-preempted"))) == [2]
 
@@ -147,7 +147,7 @@ def test_redacted_snapshot_keeps_the_preemption(run, capsys, fields):
 def test_additional_replica_of_a_stateful_set_is_the_next_ordinal(run, replicas, start, name):
     owner = m.stateful_set("db", replicas, SPEC, ordinals={"start": start})
     pods = [running(owner, f"db-{start + index}", SPEC) for index in range(replicas)]
-    code, (report,) = code_and_reports(run("explain", "sts/db", *input_options([*BASE, owner, *pods]), *STRICT_JSON))
+    code, (report,) = code_and_reports(run("explain", "sts/db", *input_options([*BASE, owner, *pods]), *JSON_OPTIONS))
     assert (code, report["pod"]["name"], report["pod"]["runningOn"]) == (0, name, None)
 
 
@@ -166,7 +166,7 @@ def test_simulated_failure_stops_all_replicas(run, nodes, flags, is_lost):
     owner = m.workload("ReplicaSet", "web", SPEC, replicas=len(nodes))
     pods = [running(owner, f"web-{index}", SPEC, node) for index, node in enumerate(nodes)]
     code, (report,) = code_and_reports(
-        run("simulate", *flags, *input_options([*BASE, m.node("b1"), owner, *pods]), *STRICT_JSON)
+        run("simulate", *flags, *input_options([*BASE, m.node("b1"), owner, *pods]), *JSON_OPTIONS)
     )
     assert (code, objects_of(report, "all-replicas-lost")) == (0, [["web"]] * is_lost)
 
@@ -174,9 +174,9 @@ def test_simulated_failure_stops_all_replicas(run, nodes, flags, is_lost):
 @pytest.mark.parametrize("verb", ["explain", "preempt"])
 def test_healthy_namespace_passes_whatever_is_pending_elsewhere(run, verb):
     elsewhere = m.pod("large", m.pod_spec(9000), "other")
-    assert code_and_reports(run(verb, *input_options([*BASE, elsewhere]), *STRICT_JSON)) == (0, [])
+    assert code_and_reports(run(verb, *input_options([*BASE, elsewhere]), *JSON_OPTIONS)) == (0, [])
     assert (
-        code_and_reports(run(verb, *input_options([*NODES, elsewhere]), *STRICT_JSON))[0] == 2
+        code_and_reports(run(verb, *input_options([*NODES, elsewhere]), *JSON_OPTIONS))[0] == 2
     )  # the namespace is probably misspelled
 
 

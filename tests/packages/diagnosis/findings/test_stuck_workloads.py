@@ -151,7 +151,6 @@ def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(run,
 def test_state_that_may_be_intended_is_an_unknown(run, name):
     path = cluster_file(UNCERTAIN[name])
     assert [report.verdict for report in explain_stuck(Cluster.load(path))] == ["unknown"]
-    assert run("explain", "-c", path).code == 0
     assert run("explain", "-c", path).code == 2
     assert run("explain", "-c", path, "--allow-caveat", "workload-waiting").code == 0
 

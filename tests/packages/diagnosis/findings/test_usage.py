@@ -91,7 +91,6 @@ def test_failures_are_not_judged_by_usage(command):
     assert not doubts(command, [*NODES, *app("moved", "a1", 4000), *app("resident", "b1", 4000)])
 
 
-@pytest.mark.usefixtures("certain_answers")
 def test_doubt_changes_no_placement_and_can_be_accepted():
     cluster = [*NODES, *app("moved", "a1", 4000), *app("resident", "b1", 4000)]
     without = [obj for obj in cluster if obj["kind"] != "PodMetrics"]
@@ -100,7 +99,7 @@ def test_doubt_changes_no_placement_and_can_be_accepted():
     assert (result.passed, result.report["verdict"]) == (True, "unknown")
     assert result.report["pods"] == cli.ask_json("drain a1", without).report["pods"]
     assert u.SAMPLED in cli.ask("drain a1", cluster).text
-    assert cli.ask(f"drain a1 --allow-caveat kind-absent --allow-caveat {MEMORY}", cluster).passed
+    assert cli.ask(f"drain a1 --allow-caveat kind-absent --allow-caveat {MEMORY}", cluster).exit_code == 0
 
 
 def limited(limit, name="main", **fields):
