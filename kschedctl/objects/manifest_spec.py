@@ -33,6 +33,8 @@ class ManifestPodSpec(PodSpec, frozen=True):
     written: dict[str, Any] = {}
     """The pod or template as JSON-like data with `metadata` and `spec`. Do not modify it; parts are shared."""
     dry_run: DryRunPod | None = None
+    digest_after_apply: tuple[str, str] | None = None
+    """The digest of `written`, and the one that it has with the live variables and annotations that an apply keeps."""
 
 
 class PatchedPodSpec(PodSpec, frozen=True):

@@ -69,6 +69,20 @@ class VariableSource(KubeObject, frozen=True):
     unapplied: bool = False
 
 
+class KeptTemplateFields(KubeObject, frozen=True):
+    """Our summary of the fields of a live pod template that are not read, and that the next apply keeps.
+
+    Attributes:
+        own_digest: The template's digest without such variables and annotations. Empty if it has none.
+        handlers: The kind of each such handler, by the digest of its container and probe.
+        mounts: The digests of the tool's volumes that each such container mounts, by the digest of its name.
+    """
+
+    own_digest: str = ""
+    handlers: dict[str, str] = {}
+    mounts: dict[str, tuple[str, ...]] = {}
+
+
 class ToolFields(KubeObject, frozen=True):
     """Our summary of `managedFields` and of the last-applied configuration, as one deploy tool meets them.
 
@@ -79,6 +93,7 @@ class ToolFields(KubeObject, frozen=True):
         variables: The sources that a write can clash with, by the digest of their container and name.
         unapplied: The digests of the fields that the last-applied configuration lacks. None if it is not known.
         foreign: The digests of the fields that the tool does not own alone, by who does. None if that is not known.
+        kept_template: What the tool leaves in a pod template, apart from the fields that are read.
     """
 
     manager: str = ""
@@ -87,6 +102,7 @@ class ToolFields(KubeObject, frozen=True):
     variables: dict[str, VariableSource] = {}
     unapplied: tuple[str, ...] | None = None
     foreign: dict[str, tuple[str, ...]] | None = None
+    kept_template: KeptTemplateFields | None = None
 
 
 class FieldOwnership(ToolFields, frozen=True):

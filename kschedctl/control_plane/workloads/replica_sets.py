@@ -215,7 +215,11 @@ def with_changed_template(workload: _Rolled) -> _Rolled:
 
 def _template_digest(template: PodTemplateSpec) -> str:
     spec = template.spec
-    return template.kschedctl_digest or (compute_digest(spec.written) if isinstance(spec, ManifestPodSpec) else "")
+    if template.kschedctl_digest or not isinstance(spec, ManifestPodSpec):
+        return template.kschedctl_digest
+    digest = compute_digest(spec.written)
+    own_digest, merged_digest = spec.digest_after_apply or ("", "")
+    return merged_digest if digest == own_digest else digest
 
 
 def is_owned_by_deployment(replica_set: ReplicaSet, deployment: Deployment) -> bool:

@@ -14,6 +14,7 @@ from kschedctl.products.appliers import KUBECTL, Applier
 from kschedctl.sources.applied.applied_fields import field_digest, foreign_fields, mergeable_fields, unapplied_fields
 from kschedctl.sources.applied.field_managers import deploy_tools_of, tool_entries, tool_fields
 from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
+from kschedctl.sources.applied.unread_fields import Writers, kept_template_fields
 from kschedctl.sources.parsing.untyped_data import mapping_at
 
 
@@ -32,12 +33,16 @@ def summarize_ownership(obj: TopLevel, source: Mapping[str, Any]) -> FieldOwners
     unapplied = None if last_applied is None else unapplied_fields(fields, last_applied)
     if not appliers:
         return FieldOwnership(manager=_annotator(document), unapplied=unapplied)
-    latest, *earlier = (_summary_for(applier, document, fields, unapplied) for applier in appliers)
+    latest, *earlier = (_summary_for(applier, document, fields, last_applied, unapplied) for applier in appliers)
     return FieldOwnership(**asdict(latest), earlier_tools=tuple(earlier))
 
 
 def _summary_for(
-    applier: Applier, document: Mapping[str, Any], fields: Mapping[str, Any], unapplied: tuple[str, ...] | None
+    applier: Applier,
+    document: Mapping[str, Any],
+    fields: Mapping[str, Any],
+    last_applied: Mapping[str, Any] | None,
+    unapplied: tuple[str, ...] | None,
 ) -> ToolFields:
     own_entries, other_entries = tool_entries(document, applier)
     if unapplied is None and all(entry["manager"] == KUBECTL.creation_manager for entry in own_entries):
@@ -46,7 +51,11 @@ def _summary_for(
     if all(_has_same_fields(entry.get("apiVersion"), document["apiVersion"]) for entry in own_entries):
         is_built_in = is_upstream_group(document["apiVersion"])
         foreign = foreign_fields(fields, own_entries, other_entries, is_built_in=is_built_in)
-    return replace(tool_fields(document, applier), unapplied=unapplied, foreign=foreign)
+    summary = replace(tool_fields(document, applier), unapplied=unapplied, foreign=foreign)
+    if applier.replaces or not document["apiVersion"].startswith("apps/"):
+        return summary
+    writers = Writers(applier, summary.server_side, last_applied, own_entries, other_entries)
+    return replace(summary, kept_template=kept_template_fields(mapping_at(document, "spec", "template"), writers))
 
 
 def _last_applied(obj: TopLevel, api_version: str) -> Mapping[str, Any] | None:

@@ -373,6 +373,7 @@ REPLACED_FIELDS: Final = MappingProxyType(
     {
         m.ObjectMeta: ("name", "namespace", "uid", "labels", "annotations", "kschedctl_digests"),
         m.FieldOwnership: ("manager", "others", "unapplied", "foreign"),
+        m.KeptTemplateFields: ("own_digest", "handlers", "mounts"),
         m.ToolFields: ("manager", "others", "unapplied", "foreign"),
         m.VariableSource: ("field", "manager"),
         m.OwnerReference: ("name", "uid"),

@@ -18,11 +18,12 @@ from kschedctl.control_plane.workloads.merge.documents import Doubt, Merge, merg
 from kschedctl.control_plane.workloads.merge.history import ApplyHistory, PreviousManifest, Strategy, apply_history
 from kschedctl.control_plane.workloads.merge.unfinished_rollouts import earlier_replica_set
 from kschedctl.control_plane.workloads.release import Release
-from kschedctl.control_plane.workloads.replica_sets import with_changed_template
+from kschedctl.control_plane.workloads.replica_sets import CHANGED_DIGEST, with_changed_template
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import Deployment, Job, ReplicaSet
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.manifest_spec import with_dry_run_of
+from kschedctl.objects.digests.template_digest import CONTAINER_LISTS, ROLLOUT_KINDS, compute_digest
+from kschedctl.objects.manifest_spec import ManifestPodSpec, pod_spec_of, with_dry_run_of, with_pod_spec
 from kschedctl.objects.meta import FieldOwnership, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.patches.json_patch import Operation, apply_patch
@@ -31,6 +32,7 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.products.appliers import Applier
 from kschedctl.products.deploy_tools import DEPLOY_TOOLS, RELEASE_LABEL
 from kschedctl.sources.applied.applied_fields import mergeable_fields, unapplied_fields
+from kschedctl.sources.applied.unread_fields import named_entries
 from kschedctl.sources.parsing.untyped_data import mapping_at
 from kschedctl.whatif.changes.decoding import decode_manifest
 from kschedctl.whatif.changes.known_fields import known_document
@@ -116,7 +118,7 @@ def _merge_of(
     if document["apiVersion"] != written["apiVersion"] or any(validate_value_types(written)):
         return None
     fields = _live_fields(live, document)
-    history, *others = (_history_of(method, ownership, fields, written["apiVersion"], previous) for method in methods)
+    history, *others = (_history_of(method, live, fields, written["apiVersion"], previous) for method in methods)
     if history is None:
         return None
     if isinstance(live, Deployment):
@@ -128,21 +130,31 @@ def _merge_of(
 
 def _history_of(
     method: ApplyMethod,
-    ownership: FieldOwnership | None,
-    live: Mapping[str, Any],
+    live: TopLevel,
+    fields: Mapping[str, Any],
     api_version: str,
     previous: PreviousManifest | None,
 ) -> ApplyHistory | None:
+    ownership = live.metadata.kschedctl_ownership
     history = apply_history(
         method.applier,
         ownership,
-        live,
+        fields,
         api_version,
         previous,
         is_server_side=bool(method.is_server_side),
         adopted_managers=method.adopted_managers,
     )
-    return ApplyHistory(method.applier, Strategy.REPLACE) if history and method.replaces else history
+    if history is None:
+        return None
+    if method.replaces:
+        return ApplyHistory(method.applier, Strategy.REPLACE)
+    summary = ownership.for_tool(method.applier.manager) if ownership else None
+    if summary is None or summary.kept_template is None or not isinstance(live, ROLLOUT_KINDS):
+        return history
+    if (summary.manager, summary.server_side) != (method.applier.manager, method.is_server_side):
+        return history  # the summary is for an apply like the last one
+    return replace(history, kept_template=summary.kept_template, template_digest=live.spec.template.kschedctl_digest)
 
 
 def _with_failed_upgrade(history: ApplyHistory, live: Mapping[str, Any], earlier: ReplicaSet | None) -> ApplyHistory:
@@ -179,7 +191,31 @@ def merged_object(merge: Merge) -> TopLevel:
         annotations = decoded.metadata.annotations | manifest.metadata.annotations
         metadata = replace(manifest.metadata, labels=decoded.metadata.labels, annotations=annotations)
         manifest = with_dry_run_of(manifest, replace(decoded, metadata=metadata))
-    return _whole_namespace(manifest, merge) if isinstance(manifest, Namespace) else manifest
+    if isinstance(manifest, Namespace):
+        return _whole_namespace(manifest, merge)
+    return _with_digest_after_apply(manifest, merge)
+
+
+def _with_digest_after_apply(obj: TopLevel, merge: Merge) -> TopLevel:
+    """Record that a template equals the live one if it lacks only the variables and annotations that stay."""
+    history = merge.history
+    spec = pod_spec_of(obj)
+    if history.kept_template is None or not isinstance(spec, ManifestPodSpec) or _clears_kept_fields(spec.written):
+        return obj
+    own_digest = history.kept_template.own_digest
+    if not own_digest or history.template_digest in ("", CHANGED_DIGEST):
+        return obj
+    if history.previous and compute_digest(mapping_at(history.previous, "spec", "template")) != own_digest:
+        return obj  # Helm removes what its previous manifest has, whoever owns it
+    return with_pod_spec(obj, replace(spec, digest_after_apply=(own_digest, history.template_digest)))
+
+
+def _clears_kept_fields(template: Mapping[str, Any]) -> bool:
+    """With a null, a patch removes a whole map or list."""
+    lists = (mapping_at(template, "spec").get(name) for name in CONTAINER_LISTS)
+    containers = (container for entries in lists for container in named_entries(entries))
+    has_null_annotations = mapping_at(template, "metadata").get("annotations", {}) is None
+    return has_null_annotations or any(container.get("env", []) is None for container in containers)
 
 
 def _whole_namespace(namespace: Namespace, merge: Merge) -> Namespace:

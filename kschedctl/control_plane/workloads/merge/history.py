@@ -9,7 +9,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kschedctl.objects.kinds import is_upstream_group
-from kschedctl.objects.meta import FieldOwnership, ToolFields
+from kschedctl.objects.meta import FieldOwnership, KeptTemplateFields, ToolFields
 from kschedctl.objects.patches.keyed_paths import KeyedPath
 from kschedctl.products.appliers import KUBECTL, KUBECTL_REPLACE, Applier, applier_of
 from kschedctl.sources.applied.applied_fields import NO_MANAGER, field_digest, unapplied_fields
@@ -56,6 +56,8 @@ class ApplyHistory(Struct, frozen=True):
         previous: The previous manifest itself, if it is known.
         is_exact: Whether the evidence decides every field, even one that only has its default.
         maybe_unapplied: The live fields that it lacks too if Helm's last upgrade has failed.
+        kept_template: What the tool leaves in the pod template, apart from the fields that are read.
+        template_digest: The digest of those other fields in the live template, if it leaves any.
     """
 
     tool: Applier
@@ -65,6 +67,8 @@ class ApplyHistory(Struct, frozen=True):
     previous: Mapping[str, Any] | None = None
     is_exact: bool = True
     maybe_unapplied: frozenset[str] = frozenset()
+    kept_template: KeptTemplateFields | None = None
+    template_digest: str = ""
 
     def is_unapplied(self, path: KeyedPath) -> bool:
         """Return whether the previous manifest is known to lack a field."""

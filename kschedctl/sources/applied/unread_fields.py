@@ -1,0 +1,137 @@
+"""Summarize the fields of a live pod template that a snapshot drops, and that its deploy tool has not applied.
+
+The tool's next apply keeps them. A variable or an annotation then starts no rollout, and a probe's handler or a mount
+can make the result invalid. Names are stored as digests, and values only as part of the digest of a whole template.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from msgspec import Struct
+
+from kschedctl.objects.digests.template_digest import CONTAINER_LISTS, compute_digest
+from kschedctl.objects.meta import KeptTemplateFields
+from kschedctl.products.appliers import KUBECTL, Applier
+from kschedctl.sources.applied.field_managers import path_digest
+from kschedctl.sources.parsing.untyped_data import mapping_at
+
+PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
+HANDLERS: Final = ("exec", "httpGet", "tcpSocket", "grpc")
+_Path = tuple[str | tuple[str], ...]
+"""A path in a pod template, with the name of a list entry in a tuple."""
+_Entries = Sequence[Mapping[str, Any]]
+
+
+class Writers(Struct, frozen=True):
+    """The evidence for who has set the fields of a template.
+
+    Attributes:
+        tool: The deploy tool.
+        is_server_side: Whether its last apply was a server-side one.
+        last_applied: The last-applied configuration, if there is one.
+        own_entries: The tool's entries of `managedFields`.
+        other_entries: The other entries.
+    """
+
+    tool: Applier
+    is_server_side: bool
+    last_applied: Mapping[str, Any] | None
+    own_entries: _Entries
+    other_entries: _Entries
+
+    @property
+    def uses_last_applied(self) -> bool:
+        """Whether the last-applied configuration decides what the next apply removes."""
+        return self.tool.reads_last_applied and not self.is_server_side
+
+    def keeps(self, path: _Path) -> bool:
+        """Return whether a field is known to stay if the next manifest lacks it."""
+        if not self.uses_last_applied:
+            adopted = self.tool.adopted_managers
+            others = [entry for entry in self.other_entries if not str(entry.get("manager")).startswith(adopted)]
+            return _owns(others, path) and not _owns(self.own_entries, path)
+        if self.last_applied is None:
+            return all(entry["manager"] == KUBECTL.creation_manager for entry in self.own_entries)
+        # A manifest that drops an empty map or list removes all that others have added to it.
+        return self._applied_value(path) is None and self._applied_value(path[:-1]) not in ({}, [])
+
+    def removes(self, path: _Path) -> bool:
+        """Return whether a field is known to be removed if the next manifest lacks it."""
+        if self.uses_last_applied:
+            return self._applied_value(path) is not None
+        return _owns(self.own_entries, path) and not _owns(self.other_entries, path)
+
+    def _applied_value(self, path: _Path) -> Any:
+        value: Any = mapping_at(self.last_applied or {}, "spec", "template")
+        for token in path:
+            if isinstance(token, str):
+                value = value.get(token) if isinstance(value, dict) else None
+            else:
+                value = next((entry for entry in named_entries(value) if entry["name"] == token[0]), None)
+        return value
+
+
+def _owns(entries: _Entries, path: _Path) -> bool:
+    names = [f"f:{token}" if isinstance(token, str) else f'k:{{"name":"{token[0]}"}}' for token in path]
+    parents = (mapping_at(entry, "fieldsV1", "f:spec", "f:template", *names[:-1]) for entry in entries)
+    return any(names[-1] in parent for parent in parents)
+
+
+def named_entries(value: object) -> list[Mapping[str, Any]]:
+    """Return the entries of a list of containers, variables or volumes."""
+    entries = value if isinstance(value, list) else ()
+    return [entry for entry in entries if isinstance(entry, dict) and isinstance(entry.get("name"), str)]
+
+
+def kept_template_fields(template: Mapping[str, Any], writers: Writers) -> KeptTemplateFields | None:
+    """Return the summary for a live pod template, or None if the tool has applied all of those fields."""
+    summary = KeptTemplateFields(
+        own_digest=_own_digest(template, writers),
+        handlers=dict(_kept_handlers(template, writers)),
+        mounts=dict(_mounts_of_kept_containers(template, writers)),
+    )
+    return None if summary == KeptTemplateFields() else summary
+
+
+def _containers(template: Mapping[str, Any]) -> Iterator[tuple[_Path, Mapping[str, Any]]]:
+    for list_name in CONTAINER_LISTS:
+        for container in named_entries(mapping_at(template, "spec").get(list_name)):
+            yield ("spec", list_name, (container["name"],)), container
+
+
+def _own_digest(template: Mapping[str, Any], writers: Writers) -> str:
+    """Return the digest of the template without the variables and annotations that stay, if it has any."""
+    annotations = mapping_at(template, "metadata", "annotations")
+    # An edit takes an annotation from Helm 3, which would still remove it. Of a variable, it keeps owning the name.
+    if writers.is_server_side or not writers.tool.stores_manifest:
+        keys = (key for key in annotations if not writers.keeps(("metadata", "annotations", key)))
+        annotations = {key: annotations[key] for key in keys}
+    spec = {**mapping_at(template, "spec"), **{list_name: [] for list_name in CONTAINER_LISTS}}
+    is_reduced = annotations != mapping_at(template, "metadata", "annotations")
+    for path, container in _containers(template):
+        variables = named_entries(container.get("env"))
+        own = [variable for variable in variables if not writers.keeps((*path, "env", (variable["name"],)))]
+        is_reduced |= len(own) < len(variables)
+        spec[str(path[1])].append({**container, "env": own})
+    if not is_reduced:
+        return ""
+    digest = compute_digest({"metadata": {"annotations": annotations}, "spec": spec})
+    return "" if digest == compute_digest(template) else digest
+
+
+def _kept_handlers(template: Mapping[str, Any], writers: Writers) -> Iterator[tuple[str, str]]:
+    for path, container in _containers(template):
+        for probe in PROBES:
+            for handler in HANDLERS:
+                if handler in mapping_at(container, probe) and writers.keeps((*path, probe, handler)):
+                    yield path_digest((container["name"], probe)), handler
+
+
+def _mounts_of_kept_containers(template: Mapping[str, Any], writers: Writers) -> Iterator[tuple[str, tuple[str, ...]]]:
+    for path, container in _containers(template):
+        if writers.keeps(path):
+            names = {mount["name"] for mount in named_entries(container.get("volumeMounts"))}
+            if digests := [path_digest((name,)) for name in names if writers.removes(("spec", "volumes", (name,)))]:
+                yield path_digest((container["name"],)), tuple(sorted(digests))
