@@ -35,7 +35,16 @@ T = TypeVar("T")
 
 _NOT_EDITED: Final = (Pod, Job, PersistentVolumeClaim, PersistentVolume, Node, Service)
 """An apply leaves the live ones as they are, or mostly controllers write them."""
-_OWN_FIELDS: Final = ("api_version", "kind", "metadata", "status", "volume_claim_templates", "written", "dry_run")
+_OWN_FIELDS: Final = (
+    "api_version",
+    "kind",
+    "metadata",
+    "status",
+    "volume_claim_templates",
+    "written",
+    "dry_run",
+    "digest_after_apply",
+)
 """What always comes from the manifest, as do our own fields."""
 _WORKLOAD_DEFAULTS: Final = {
     "type": "RollingUpdate",
