@@ -141,7 +141,8 @@ class ReportedAnswers:
     def _print_doubts(self, *, is_quiet: bool) -> None:
         texts = []
         for caveat in self._caveats:
-            if self.is_uncertain_pass and caveat.is_open and not caveat.is_unevaluated:
+            is_printed = caveat.is_unevaluated or caveat.code == "unknown-fields"  # a warning has named each field
+            if self.is_uncertain_pass and caveat.is_open and not is_printed:
                 texts.append(_doubt_text(caveat))
             elif is_quiet and caveat.code == "other-version":
                 texts.append(caveat.message)
@@ -155,8 +156,6 @@ def exit_code(report: Report, options: ReportOptions) -> ExitCode:
 
 
 def _doubt_text(caveat: Caveat) -> str:
-    if caveat.code == "unknown-fields":  # a warning has already named each field
-        return f"the answer is uncertain (caveat {caveat.code}). {caveat.next_step}"
     return f"the answer is uncertain: {caveat.message} (to accept: --allow-caveat {caveat.narrower_id or caveat.code})"
 
 

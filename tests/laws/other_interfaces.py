@@ -54,6 +54,10 @@ def _is_file(name: str) -> bool:
     return name.endswith((".yaml", ".yml", ".json"))
 
 
+def _is_scenario(name: str) -> bool:
+    return _is_file(name) and "Scenario" in Path(name).read_text()
+
+
 def mcp_verdict(question: argparse.Namespace) -> str | None:
     """Return the verdict of the tool, or None if no tool takes the question."""
     if question.command not in MCP_TOOLS or not all(map(_is_file, question.filename)):
@@ -101,7 +105,7 @@ def _python_reports(question: argparse.Namespace, load) -> list:
         case "check", [], []:
             fail_on = RiskEffect(question.fail_on or RiskEffect.DOWN)
             return [api.check(load(), api.CheckQuestion(namespace=question.namespace, fail_on=fail_on))]
-        case "gate", scenarios, files if not question.namespace and all(map(_is_file, scenarios)):
+        case "gate", scenarios, files if not question.namespace and all(map(_is_scenario, scenarios)):
             return [api.gate(scenarios, load, load().options, manifests=files, base=question.base)]
         case "explain" | "preempt", [], [_, *_] as files:
             return getattr(api, question.command)(load(), *files, namespace=question.namespace)

@@ -18,7 +18,7 @@ class AnyPlan(Protocol):
         """The cluster."""
 
     @property
-    def possible(self) -> bool:
+    def is_found(self) -> bool:
         """Whether a plan was found."""
 
     @property

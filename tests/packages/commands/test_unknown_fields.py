@@ -45,7 +45,6 @@ expectations: {schedulable: all}
 """
 
 WARNING = 'warning: web.yaml, line 10: spec.template.spec.tolerationz: unknown field; did you mean "tolerations"?\n'
-ERROR = "error: the answer may be wrong (caveat unknown-fields). Correct or remove the unknown fields\n"
 CAVEAT = (
     "the manifests have the unknown field tolerationz, which the API server would reject or drop. "
     'Check spec.template.spec.tolerationz at web.yaml, line 10: did you mean "tolerations"?'
@@ -80,14 +79,14 @@ VERBS = [
 class TestEveryCommand:
     def test_unknown_field_warns_once_and_adds_caveat(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "-o", "json")
-        assert (result.code, result.err) == (0, WARNING)
+        assert (result.code, result.err) == (2, WARNING)
         (caveat,) = caveats_in(json.loads(result.out))
         assert (caveat["message"], caveat["weight"]) == (CAVEAT, "unknown")
 
     def test_unknown_field_is_uncertain(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "-q")
         assert result.code == 2
-        assert result.err == WARNING + ERROR
+        assert result.err == WARNING
 
     def test_next_step_suggests_correcting_the_field(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml")

@@ -20,14 +20,13 @@ def finding(report, code):
     return match
 
 
-@pytest.mark.usefixtures("certain_answers")
 def test_release_that_fits_in_one_order_is_unknown_and_its_fix_holds(ask):
     _, report = ask("simulate -c c.json -f m.json", c=UNEVEN, m=[LARGE, SMALL])
     unknown = finding(report, "order-dependent")
     assert report["verdict"] == "unknown"
     assert [item["name"] for item in unknown["objects"]] == ["large"]
     assert "Add 1 node to pool general" in unknown["nextStep"]
-    assert ask(f"simulate -c c.json -f m.json --add-node like=big {OPTIONS}")[0] == 0
+    assert ask(f"simulate -c c.json -f m.json --add-node like=big {OPTIONS}")[1]["verdict"] == "yes"
 
 
 def test_order_of_the_manifests_does_not_change_the_finding(ask):
@@ -45,9 +44,8 @@ def test_release_that_fits_in_no_order_is_a_plain_no(ask):
     assert (report["verdict"], unknown_codes(report)) == ("no", set())
 
 
-@pytest.mark.usefixtures("certain_answers")
 def test_orders_sets_the_count_and_results_are_deterministic(ask):
-    assert ask(f"simulate -c c.json -f m.json --orders 1 {OPTIONS}", c=UNEVEN, m=[LARGE, SMALL])[0] == 0
+    assert ask(f"simulate -c c.json -f m.json --orders 1 {OPTIONS}", c=UNEVEN, m=[LARGE, SMALL])[1]["verdict"] == "yes"
     reports = [ask("simulate -c c.json -f m.json --orders 25")[1] for _ in range(2)]
     assert reports[0] == reports[1]
     assert " of 25 simulated runs" in finding(reports[0], "order-dependent")["message"]

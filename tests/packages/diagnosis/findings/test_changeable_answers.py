@@ -23,31 +23,32 @@ def web(cpu, fields=None):
     return m.deployment("web", 1, m.pod_spec(cpu) | (fields or {}))
 
 
-def strict(command, cluster, release, *flags):
+def ask(command, cluster, release, *flags):
     return cli.ask(f"{command} --no-fixes", [*BASE, *cluster], release, *flags, exit_codes=cli.ANY_VERDICT)
 
 
 UNCOUNTED = {
-    "too large": ([], [web(9000), FLEET], 1),
-    "fits": ([], [web(100), FLEET], 2),
-    "quota": ([m.quota({"requests.cpu": "1"})], [web(2000), FLEET], 1),
-    "affinity": ([], [web(100, NEAR_BOAT), FLEET], 2),
-    "spread": ([], [web(9000, SPREAD), FLEET], 2),
-    "a device plugin may come": ([], [web(100, GPU), FLEET], 2),
-    "the operator may scale down": ([BOAT], [web(9000), FLEET], 2),
-    "nodes may come": ([], [web(9000), MACHINES], 2),
+    "too large": ([], [web(9000), FLEET], 1, False),
+    "fits": ([], [web(100), FLEET], 2, False),
+    "quota": ([m.quota({"requests.cpu": "1"})], [web(2000), FLEET], 1, False),
+    "affinity": ([], [web(100, NEAR_BOAT), FLEET], 1, True),
+    "spread": ([], [web(9000, SPREAD), FLEET], 1, True),
+    "a device plugin may come": ([], [web(100, GPU), FLEET], 1, True),
+    "the operator may scale down": ([BOAT], [web(9000), FLEET], 1, True),
+    "nodes may come": ([], [web(9000), MACHINES], 1, True),
 }
 
 
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
-@pytest.mark.parametrize(("cluster", "release", "exit_code"), UNCOUNTED.values(), ids=UNCOUNTED)
-def test_uncounted_pods_cure_no_lack_of_resources(command, cluster, release, exit_code):
-    assert strict(command, cluster, release).exit_code == exit_code
+@pytest.mark.parametrize(("cluster", "release", "exit_code", "is_reversible"), UNCOUNTED.values(), ids=UNCOUNTED)
+def test_uncounted_pods_cure_no_lack_of_resources(command, cluster, release, exit_code, is_reversible):
+    result = ask(command, cluster, release)
+    assert (result.exit_code, "Uncertain:" in result.stdout) == (exit_code, is_reversible)
 
 
 @pytest.mark.parametrize(("cpu", "errors"), [(9000, 0), (100, 1)])
 def test_junit_agrees_with_the_exit_code(cpu, errors):
-    assert f'errors="{errors}"' in strict("gate", [], [web(cpu), FLEET], "-o", "junit").stdout
+    assert f'errors="{errors}"' in ask("gate", [], [web(cpu), FLEET], "-o", "junit").stdout
 
 
 def knative_service(cpu):
@@ -57,7 +58,7 @@ def knative_service(cpu):
 
 COUNTED_TWICE = {
     "fits": ([knative_service(100)], 0),
-    "does not fit": ([knative_service(9000)], 2),
+    "does not fit": ([knative_service(9000)], 1),
     "affinity": ([knative_service(100), web(100, NEAR_BOAT)], 2),
     "spread": ([knative_service(100), web(100, SPREAD)], 2),
     "PDB": ([knative_service(100), m.pdb("boat", minAvailable=0)], 2),
@@ -68,7 +69,7 @@ COUNTED_TWICE = {
 @pytest.mark.parametrize(("release", "exit_code"), COUNTED_TWICE.values(), ids=COUNTED_TWICE)
 def test_pods_that_are_counted_twice_invent_no_capacity(release, exit_code):
     running = patched(BOAT, metadata={"labels": {"app": "boat", "serving.knative.dev/service": "boat"}})
-    result = strict("gate", [running], release, "-o", "json")
+    result = ask("gate", [running], release, "-o", "json")
 
     assert "custom-rollout" in [finding["code"] for finding in result.report["findings"]]
     assert result.exit_code == exit_code
@@ -81,4 +82,4 @@ def test_unevaluated_release_is_not_said_to_fit(manifest, options):
 
     assert "Cannot tell" in result.text
     assert "The release fits" not in result.text
-    assert result.exit_code == (2 if "strict" in options else 0)
+    assert result.exit_code == 2

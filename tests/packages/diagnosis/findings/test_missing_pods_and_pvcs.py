@@ -116,7 +116,7 @@ def test_disruption_is_unknown_if_pods_are_missing(in_tmp_path, text, items, cod
     *result, table = answer(*arguments)
     assert result == [2, "unknown", "!"]
     assert table.startswith("! Cannot tell")
-    assert "Cannot tell" not in answer(*arguments, "--allow-caveat", code)[3]
+    assert "Cannot tell" not in answer(*arguments, "--allow-caveat", code, "--allow-caveat", "kind-absent")[3]
 
 
 @pytest.mark.parametrize("text", DISRUPTIONS)
@@ -129,7 +129,7 @@ def test_disruption_of_a_complete_export_passes_for_certain(in_tmp_path, text):
 
 def test_handwritten_nodes_may_well_be_empty(in_tmp_path):
     write_list("c.json", NODES)
-    assert "Cannot tell" not in answer("drain", "n1", "-c", "c.json")[3]
+    assert "Apart from that" in answer("drain", "n1", "-c", "c.json")[3]
 
 
 WITH_CLAIM = [*NODES, SYSTEM_POD | {"status": {"phase": "Succeeded"}}, *workload(volumes=[CLAIM])]
