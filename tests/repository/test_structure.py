@@ -105,6 +105,7 @@ def test_library_does_not_print_exit_or_read_environment():
     assert sorted(uses) == [
         ("kschedctl/live/exec_plugin.py", "os.environ"),  # a credential plugin inherits it, as from kubectl
         ("kschedctl/live/kubeconfig.py", "os.environ"),  # KUBECONFIG, unless the caller passes an environment
+        ("kschedctl/operations/shared/inputs/snapshot_age.py", "os.environ"),  # so that Python agrees with the CLI
         ("kschedctl/parallel/forks.py", "os._exit"),  # it ends its own child, not the caller's process
     ]
 
