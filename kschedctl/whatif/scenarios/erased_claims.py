@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.control_plane.workloads import Workload, WorkloadKey, workload_key
 from kschedctl.control_plane.workloads.stateful_set import desired_ordinals
 from kschedctl.control_plane.workloads.workload import pod_template
-from kschedctl.objects.apps import Job, ReplicaSet, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.reporting.loss import ChangeLoss, worst_first
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -82,11 +82,15 @@ def _template_claims(stateful_set: StatefulSet) -> Iterator[str]:
 
 def _mounted_claims(state: ApiState, namespace: str) -> Iterator[tuple[WorkloadKey, str]]:
     """Yield the workloads that remain in a namespace, with the name of each PVC that they use."""
-    for kind in WORKLOAD_TYPES:
-        for workload in state.all(kind):
-            # ReplicaSets and Jobs stay after their pods have ended, so only those pods count.
-            if workload.namespace != namespace or isinstance(workload, ReplicaSet | Job):
-                continue
+    # ReplicaSets and Jobs stay after their pods have ended, so only those pods count.
+    workloads: list[Workload] = [
+        *state.all(Deployment),
+        *state.all(StatefulSet),
+        *state.all(DaemonSet),
+        *state.all(CronJob),
+    ]
+    for workload in workloads:
+        if workload.namespace == namespace:
             key = workload_key(workload)
             yield from ((key, name) for name in pod_template(workload).spec.claim_names)
             if isinstance(workload, StatefulSet):
