@@ -31,11 +31,13 @@ def with_diagnostic(
 ) -> ReportDocument:
     """Return a command's document with its headline, evidence, next steps and doubts."""
     lacks_resources = any(entry.lacks_resources for entry in answer.blocked)
-    doubts = ranked_doubts(answer.caveats, answer.simulated, lacks_resources=lacks_resources)
+    has_blocker = any(caveat.blocks for caveat in answer.caveats)
+    doubted = "no" if has_blocker and lacks_resources else answer.simulated
+    doubts = ranked_doubts(answer.caveats, doubted, lacks_resources=lacks_resources)
     notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat in doubts)]
     losses = [note for note in notes if note.is_loss]
     notes = [note for note in notes if note not in losses]
-    if answer.simulated in ("no", "error") or any(caveat.blocks for caveat in answer.caveats):
+    if answer.simulated in ("no", "error") or has_blocker:
         headline, diagnostic = _no(subject, answer, doubts, notes)
     elif answer.simulated == "undecided":
         headline, diagnostic = _unknown(subject, answer, doubts, notes)

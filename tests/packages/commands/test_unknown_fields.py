@@ -41,7 +41,7 @@ apiVersion: kschedctl.dev/v1alpha1
 kind: Scenario
 metadata: {name: NAME}
 manifests: [web.yaml]
-expectations: {schedulable: all}
+expectations: {schedulable: all, noUnread: false}
 """
 
 WARNING = 'warning: web.yaml, line 10: spec.template.spec.tolerationz: unknown field; did you mean "tolerations"?\n'
@@ -95,7 +95,7 @@ class TestEveryCommand:
 
 
 def test_no_unread_finding_is_not_repeated_as_a_caveat(run):
-    Path("gate.yaml").write_text(GATE.replace("schedulable: all", "noUnread: true"))
+    Path("gate.yaml").write_text(GATE.replace("schedulable: all, noUnread: false", "noUnread: true"))
     result = run("gate", "gate.yaml", "-c", "cluster.yaml")
     assert (result.code, result.err, result.out.count("tolerationz")) == (1, WARNING, 1)
 
