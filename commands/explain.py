@@ -144,19 +144,11 @@ def explain(
 
     from .inputs import load_cluster
     from .output import observer_for, writer_for
-    from .pod_arguments import (
-        is_node_list,
-        may_name_nodes,
-        named_nodes,
-        scope_of,
-        split_arguments,
-        with_arguments,
-        with_inputs,
-        with_pod_type,
-    )
+    from .pod_arguments import is_node_list, may_name_nodes, named_nodes, split_arguments, with_pod_type
     from .pod_results import print_pod_results
     from .progress import PausingProgress
     from .question_scope import QuestionScope
+    from .selection_options import scope_of, with_arguments, with_inputs
     from .timings import collect_timings
 
     observer = observer_for(report)

@@ -4,30 +4,18 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, TypeVar
-
-from msgspec.structs import replace
+from typing import TYPE_CHECKING
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.node import Node
 from kschedctl.objects.nodes.node_selection import match_node_name
 from kschedctl.objects.pod import Pod
-from kschedctl.sources.loading.paths import rereadable
-from kschedctl.sources.namespacing import explicit_namespace
-
-from .question_scope import QuestionScope
 
 if TYPE_CHECKING:
     from kschedctl.operations.cluster import Cluster
-    from kschedctl.operations.explain.selection import PodSelection
 
-    from .change_options import PreparedChanges
-    from .options import ManifestOptions
-
-SelectionT = TypeVar("SelectionT", bound="PodSelection")
 
 _REFERENCE = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]*/){0,2}[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 _FILE_SUFFIXES = (".yaml", ".yml", ".json", ".gz")
@@ -102,38 +90,3 @@ def _is_object_reference(argument: str) -> bool:
         return False
     is_mistyped_node = may_name_nodes([argument]) and re.fullmatch(r"[-\w.,/]+", argument)
     return bool(_REFERENCE.fullmatch(argument) or is_mistyped_node)
-
-
-def with_arguments(
-    selection: SelectionT, arguments: Sequence[str], options: ManifestOptions, selector: str | None
-) -> SelectionT:
-    """Fill in the manifests, the names and the selector. As in kubectl, `pods` may precede `-l`.
-
-    Raises:
-        UsageError: A selector is combined with files or names.
-    """
-    paths, references = split_arguments(arguments)
-    if references in (["po"], ["pod"], ["pods"]) and selector:
-        references = []
-    namespace = None if options.all_namespaces else options.namespace
-    return replace(
-        selection, manifests=options.paths(paths), references=references, selector=selector, namespace=namespace
-    )
-
-
-def scope_of(
-    selection: PodSelection, options: ManifestOptions, changes: PreparedChanges, *, with_victims: bool = False
-) -> QuestionScope:
-    """Return what a selection of pods is about. The victims of a preemption can be in any namespace."""
-    paths, references = selection.manifests, selection.references
-    is_narrowed = not options.all_namespaces and (paths or references or explicit_namespace(options.namespace))
-    is_cluster_wide = with_victims or not is_narrowed
-    return QuestionScope(
-        options.namespace, paths, references, changes.options.has_changes, is_cluster_wide, is_about_single_pods=True
-    )
-
-
-def with_inputs(selection: SelectionT, changes: PreparedChanges) -> SelectionT:
-    """Add the changes, and read stdin and pipes. Call it after loading the cluster, which checks who uses stdin."""
-    paths = [rereadable(path, sys.stdin.buffer) for path in selection.manifests]
-    return changes.added_to(replace(selection, manifests=paths))

@@ -83,9 +83,9 @@ def preempt(
 
     from .inputs import load_cluster
     from .output import observer_for, writer_for
-    from .pod_arguments import scope_of, with_arguments, with_inputs
     from .pod_results import print_pod_results
     from .progress import progress_observer
+    from .selection_options import scope_of, with_arguments, with_inputs
     from .timings import collect_timings
 
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)

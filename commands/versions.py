@@ -52,7 +52,7 @@ def explain_with_versions(
     from kschedctl.operations.explain.selection import PodSelection
 
     from .inputs import load_clusters
-    from .pod_arguments import scope_of, with_arguments, with_inputs
+    from .selection_options import scope_of, with_arguments, with_inputs
 
     selection = with_arguments(PodSelection(), arguments, manifest_options, selector)
     first, second = load_clusters(
