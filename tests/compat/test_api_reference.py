@@ -22,7 +22,7 @@ def test_documented_python_examples_run(monkeypatch, capsys):
     monkeypatch.chdir(ROOT)
     exec("".join(re.findall(r"^```python\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)), {})
     output = capsys.readouterr().out
-    assert output.startswith("shop/web-5 Scheduled")
+    assert output.startswith("shop/web-5 yes worker-5")
     shown = re.findall(r"^print\(.*\)  # (.*)$", PAGE, re.MULTILINE)
     assert shown
     assert output.splitlines()[-len(shown) :] == shown
