@@ -34,6 +34,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.model import Blocked, Caveat, VerdictName
 from kschedctl.reports.report_list import ListSummary
+from kschedctl.reports.summaries import with_caveats
 from kschedctl.sources.loading.paths import rereadable
 
 if TYPE_CHECKING:
@@ -158,6 +159,9 @@ class ExplainAnswer:
             new_pod = self._explain_alone(workload.one_more, self._limits)
         else:
             new_pod = self._explain(replace(workload.one_more, is_spare=workload.has_all_pods), self._limits)
+        # A bound pod that is still starting has no report of its own here.
+        notes = [note for report in workload.stuck.reports if report.not_started for note in report.recovery_notes]
+        new_pod = replace(new_pod, cluster=with_caveats(new_pod.cluster, *notes)) if notes else new_pod
         # Beside pending pods that get their nodes, it would compete with them for the same capacity.
         adds_nothing = new_pod.verdict == "yes" and any(report.together for report in reports)
         return reports if adds_nothing or workload.repeats_refusal(new_pod) else [*reports, new_pod]

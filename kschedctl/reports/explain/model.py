@@ -427,6 +427,17 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
         return self.running is not None and self.running.one_more is not None
 
     @property
+    def recovery_notes(self) -> list[Caveat]:
+        """The notes on pods that have only just become unready or throttled, and are taken to recover."""
+        waits = (caveat for caveat in self.cluster.caveats if caveat.code == "workload-waiting")
+        return [caveat for caveat in waits if not caveat.may_change_answer]
+
+    @property
+    def needs_attention(self) -> bool:
+        """Whether the `state` of the pod or workload is neither settled nor about to pass."""
+        return self.state is not None and not (self.state.is_settled or self.recovery_notes)
+
+    @property
     def shortage(self) -> ReplicaFit | None:
         """The attempt with all pods, if the verdict is no because of it."""
         fits = (fit for fit in (self.replicas, self.together) if fit and fit.finding)

@@ -12,6 +12,7 @@ from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.explain.model import Explanation, NotStarted
+from kschedctl.reports.explain.sentences import recovery_text
 from kschedctl.reports.explain.shortfalls import record_rows
 from kschedctl.reports.layout.table import CellKind, Column, Row, Table
 from kschedctl.simulation.recorded.start_wording import attached_elsewhere_wording, unbound_claim_wording
@@ -42,6 +43,8 @@ def not_started_subject(report: Explanation, state: NotStarted) -> ScreenSubject
     question = f"whether {name} will start"
     if state.starting:
         return ScreenSubject(result=f"{name} is {starting_activity([state])} on {state.node}", question=question)
+    if report.recovery_notes:  # they have the cause
+        return ScreenSubject(result=recovery_text(report), question=question)
     if report.verdict == "unknown" and is_slow_to_start(state):  # its caveat has the cause and the step
         return ScreenSubject(result=f"{name} may still start", question=question)
     words = state.wording or volume_wording(state) or _waiting_wording(report, state)

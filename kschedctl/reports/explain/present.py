@@ -19,7 +19,7 @@ from kschedctl.reports.diagnostic.subject import ScreenSubject, counts_all_pods,
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import BATCH_KINDS
 from kschedctl.reports.explain.present_model import OwnState, PastEvictionReport, ReplicaFit, RunningPods, UnevenPods
-from kschedctl.reports.explain.sentences import selection_text, victims_phrase
+from kschedctl.reports.explain.sentences import recovery_text, selection_text, victims_phrase
 from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.wording.follow_up import follow_up_command
@@ -65,10 +65,10 @@ def _with_own_state(subject: ScreenSubject, report: Explanation, state: OwnState
     """Lead with a state that is no failure."""
     has_outlook = report.feasible and not state.is_settled
     return ScreenSubject(
-        result=state.text,
+        result=recovery_text(report) if report.recovery_notes else state.text,
         question=subject.question,
         evidence=[f"If it were recreated, it would go to {report.selected_node}."] if has_outlook else [],
-        is_qualified=not state.is_settled,
+        is_qualified=report.needs_attention,
         is_observed=not report.cluster.changes,
     )
 
@@ -218,6 +218,12 @@ def is_count_observed(report: Explanation) -> bool:
     return has_all_pods or counts_all_pods(report.cluster)
 
 
+def lacks_pods(report: Explanation) -> bool:
+    """Return whether a workload has too few ready pods, unless it is taken to recover."""
+    running = report.running
+    return running is not None and running.ready < (running.desired or 0) and not report.recovery_notes
+
+
 def _with_running_workload(subject: ScreenSubject, report: Explanation, running: RunningPods) -> ScreenSubject:
     """Lead with a workload's ready pods and where they run. One more pod comes after those."""
     is_simulated = bool(report.cluster.changes)
@@ -250,7 +256,7 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
         if list(running.nodes) == [report.selected_node] and uneven is None:
             next_pod = _next_pod_text(report, running, "the same node")
         evidence = [*evidence[:2], as_sentence(next_pod), *evidence[2:], *subject.evidence]
-    return replace(subject, result=state, evidence=evidence, is_qualified=running.ready < (running.desired or 0))
+    return replace(subject, result=state, evidence=evidence, is_qualified=lacks_pods(report))
 
 
 def _next_pod_text(report: Explanation, running: RunningPods, node_phrase: str = "") -> str:

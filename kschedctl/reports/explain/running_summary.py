@@ -10,14 +10,14 @@ from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import pod_label
-from kschedctl.reports.explain.present import is_count_observed
+from kschedctl.reports.explain.present import is_count_observed, lacks_pods
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 
 
 def running_summary(reports: Sequence[Explanation]) -> tuple[ScreenSubject, Table]:
     """Return the headline and the table for reports that all have `running` or `state`."""
     table = TableBuilder(reports)
-    is_unsettled = any(report.state and not report.state.is_settled for report in reports)
+    is_unsettled = any(report.needs_attention for report in reports)
     if all(report.pod.workload is None for report in reports):
         result = _pods_text(reports)
         table.add(Column("pod", CellKind.NAME), lambda report: pod_label(report.pod))
@@ -46,7 +46,7 @@ def running_summary(reports: Sequence[Explanation]) -> tuple[ScreenSubject, Tabl
     subject = ScreenSubject(
         result=result,
         question="whether their next pods can be scheduled",
-        is_qualified=complete_count < len(workloads) or is_unsettled or any(each.verdict == "no" for each in reports),
+        is_qualified=is_unsettled or any(report.verdict == "no" or lacks_pods(report) for report in reports),
         is_observed=not without_room and all(map(is_count_observed, reports)),
     )
     return subject, Table(table.columns, table.rows, row_noun="workload")

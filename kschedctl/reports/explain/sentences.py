@@ -97,6 +97,11 @@ def preemption_obstacles(preemption: PreemptionReport, cause: RootCause | None) 
         yield "Evicting the lower-priority pods would not help"
 
 
+def recovery_text(report: Explanation) -> str:
+    """Give the outlook of a pod that has `recovery_notes`."""
+    return f"{report.pod.full_name} is expected to become ready on {report.pod.running_on}"
+
+
 def selection_text(report: Explanation) -> str:
     """Say why the selected node wins."""
     node_count = report.cluster.nodes

@@ -177,10 +177,8 @@ def summary_document(
         subject = _fitting_subject(fitting)
         tables = [_nodes_table(fitting), together_block([report.pod for report in fitting], first.cluster)]
     else:
-        subject = replace(
-            subject,
-            warnings=[*subject.warnings, *_joint_victims_text(reports), *_other_pods_text(reports[1:], answer)],
-        )
+        others = [text for text in _other_pods_text(reports[1:], answer) if text != f"{subject.result}."]
+        subject = replace(subject, warnings=[*subject.warnings, *_joint_victims_text(reports), *others])
         tables = _failure_tables(reports, answer, context)
         answer = with_all_pending_pods(reports, without_stated_finding(answer, first))
     document = ReportDocument(

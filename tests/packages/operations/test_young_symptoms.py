@@ -2,10 +2,11 @@
 
 import pytest
 
+from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import patched
-from tests.support.moving_clusters import ask, counted_pdb, deployment, hosts, pulling, unready, web
+from tests.support.moving_clusters import NODES, ask, counted_pdb, deployment, hosts, pulling, unready, web
 from tests.support.own_formats import scenario
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -32,6 +33,20 @@ def codes_of(report, weight):
 def test_symptom_passes_for_two_minutes(command, symptom):
     assert ask(command, cluster_with(symptom(SECOND, 1.5)))["verdict"] == "yes"
     assert ask(command, cluster_with(symptom(SECOND, 2.5)))["verdict"] != "yes"
+
+
+@pytest.mark.parametrize("symptom", SYMPTOMS.values(), ids=SYMPTOMS)
+@pytest.mark.parametrize(
+    "target", ["-A", "deploy/web", "deploy/web deploy/api", "pod/web-old-1", "pod/web-old-0 pod/web-old-1"]
+)
+def test_passing_symptom_has_a_check_mark_and_a_note(target, symptom):
+    cluster = [*NODES, *cluster_with(symptom(SECOND, 1.5), *deployment("api", hosts(1)))]
+    namespace = "" if target == "-A" else "-n shop"
+
+    result = cli.ask(f"explain {target} {namespace}", cluster, exit_codes=[0])
+
+    assert result.stdout.startswith("✓")
+    assert "for 1 min" in result.text
 
 
 @pytest.mark.parametrize(
