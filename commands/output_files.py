@@ -38,7 +38,7 @@ def _fix_file(path: str, options: _Options) -> Iterator[OutputTarget]:
         # Reading it as --changes checks its kind.
         yield OutputTarget("--save-fix", path, lambda _: True, own_kinds=None)
     else:
-        hint = "It writes a file for --changes, and does not edit manifests. Choose another file, such as fix.yaml."
+        hint = "It writes a file for --changes, and does not edit manifests. Choose a new file."
         yield OutputTarget("--save-fix", path, partial(_has_kind, "Changes"), hint, ("Changes",))
 
 
