@@ -89,7 +89,8 @@ def test_gate_compares_its_own_expectations(ask):
     urgent = m.deployment("large", 1, m.pod_spec(3500, priorityClassName="urgent"))
     files = {"c": [*UNEVEN, m.priority_class("urgent", 1000)], "m": [urgent, SMALL]}
     assert unknown_codes(ask("simulate -c c.json -f m.json", **files)[1]) == set()
-    for expectations, expected in (({"schedulable": "all"}, set()), ({"noPreemption": True}, {"order-dependent"})):
+    for forbids_preemption, expected in ((False, set()), (True, {"order-dependent"})):
+        expectations = {"schedulable": "all", "noPreemption": forbids_preemption}
         assert unknown_codes(ask("gate s.json -c c.json -f m.json", s=scenario(expectations))[1]) == expected
 
 

@@ -228,7 +228,7 @@ CASES["fail-mode-assumed"] = {
     "anti-affinity": (UNKNOWN, survival(app("web", "a1", pod=repelling("web", topologyKey="pool")))),
     "fails in both modes": (NOTHING, survival(running(m.stateful_set("db", 1, SPEC | ON_A1), "a1"))),
     "mode chosen": (NOTHING, survival(DATABASE, "--fail-mode gone")),
-    "one order": (NOTHING, survival(DATABASE, "--orders 1")),
+    "one order": (UNKNOWN, survival(DATABASE, "--orders 1")),
     "failure as a change": (UNKNOWN, Case(f"simulate {FAIL_A}", [*NODES, *DATABASE])),
 }
 

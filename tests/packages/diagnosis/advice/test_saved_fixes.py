@@ -25,6 +25,7 @@ AUTOSCALING = Path(__file__).parents[4] / "fixtures/autoscaling"
 CATALOGUE = AUTOSCALING.parent / "plan/one-shape.yaml"
 NODES = [m.node("a1", "a"), m.node("b1", "b")]
 WEB = m.deployment("web", 3, m.pod_spec(1000))
+RUNNING = m.pod("dns", m.pod_spec(100, nodeName="a1"))
 QUOTA = m.quota({"requests.cpu": "1"})
 TYPO = m.deployment("web", 2, m.pod_spec(100, nodeSelector={"pool": "generel"}))
 HOOK = m.pod("migrate", m.pod_spec(10))
@@ -211,11 +212,14 @@ def test_bad_entry_is_an_error_with_file_line_and_field(ask, entry, field):
     ("options", "code"), [("", 0), ("--no-fixes", 2), ("--changes ./fix.yaml", 0), ("--scale shop/deploy/x=1", 2)]
 )
 def test_existing_file_stays_unless_there_is_a_fix_to_save(ask, options, code):
-    ask("simulate -c c.json -f r.json", c=NODES, r=WEB)
-    Path("fix.yaml").write_text("[]")
+    ask("simulate -c c.json -f r.json", c=[*NODES, RUNNING], r=WEB)
+    earlier_fix = json.dumps(
+        {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes", "changes": [{"cordon": "b1"}]}
+    )
+    Path("fix.yaml").write_text(earlier_fix)
     with pytest.raises(SystemExit) as raised:
         main.run(f"simulate -c c.json -f r.json --save-fix fix.yaml {options}".split())
-    assert (raised.value.code, Path("fix.yaml").read_text()) == (code, "[]")
+    assert (raised.value.code, Path("fix.yaml").read_text()) == (code, earlier_fix)
 
 
 @pytest.mark.slow
@@ -285,7 +289,9 @@ def test_added_node_can_have_other_allocatable_amounts(in_tmp_path, cpu, code):
     changes["changes"] = [{"add-node": {"like": "a1", "allocatable": {"cpu": cpu}}}]
     release = [m.deployment("web", 1, m.pod_spec(6000))]
 
-    result = cli.ask("simulate --changes c.json", [m.node("a1")], release, c=changes, exit_codes=cli.ANY_VERDICT)
+    result = cli.ask(
+        "simulate --changes c.json", [m.node("a1"), RUNNING], release, c=changes, exit_codes=cli.ANY_VERDICT
+    )
 
     assert result.exit_code == code
     assert ("allocatable.cpu" in result.stderr) == (code == 2)

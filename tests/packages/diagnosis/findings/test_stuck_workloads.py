@@ -228,7 +228,7 @@ def test_overview_of_pods_that_fit_shows_that_the_cluster_does_not_schedule_them
     pods = [s.pod(f"p{i}", on="", spec=m.pod_spec(100 + i)) for i in range(5)]
     attempt = s.event(pods[3], "FailedScheduling", "Binding rejected", component="default-scheduler")
     done = run("explain", "-c", cluster_file([*pods, attempt]))
-    assert (done.code, done.out[0]) == (0, "!")
+    assert (done.code, done.out[0]) == (2, "!")
     assert "Binding rejected" in " ".join(done.out.split())
 
 

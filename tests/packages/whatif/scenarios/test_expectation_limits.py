@@ -11,6 +11,8 @@ from tests.support.own_formats import VERSION, catalogue
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 NODES = [m.node("a1", "a"), m.node("b1", "b"), m.node("c1", "c")]
+# An export without any pod or PDB leaves a doubt. These two change no result.
+CLUSTER = [*NODES, *app("idle", "c1", cpu=0), m.pdb("nothing", maxUnavailable=1)]
 WEB = "shop/Deployment/web"
 GROUP = {"name": "general", "maxSize": 9, "nodeSelector": {"pool": "general"}, "zones": ["a"]}
 
@@ -18,7 +20,7 @@ GROUP = {"name": "general", "maxSize": 9, "nodeSelector": {"pool": "general"}, "
 def whole_nodes(replicas, expectations, options="", max_size=9):
     """Release pods that each need one of the three nodes to themselves."""
     groups = {"apiVersion": VERSION["apiVersion"], "kind": "NodeGroups", "groups": [GROUP | {"maxSize": max_size}]}
-    return gate(expectations, NODES, [web(replicas, 3000)], options, groups=groups, types=catalogue("a1"))
+    return gate(expectations, CLUSTER, [web(replicas, 3000)], options, groups=groups, types=catalogue("a1"))
 
 
 def autoscaled(replicas, options="", max_size=9, **expectations):
@@ -26,7 +28,7 @@ def autoscaled(replicas, options="", max_size=9, **expectations):
 
 
 def placed(nodes, cpu=500, others=(), **expectations):
-    return gate(expectations, [*NODES, *app("web", *nodes.split(), cpu=cpu), *others])
+    return gate(expectations, [*CLUSTER, *app("web", *nodes.split(), cpu=cpu), *others])
 
 
 def spread(nodes, **limits):
@@ -43,7 +45,7 @@ def upgrade(cpu, surge, unavailable):
 
 
 def with_ingress(version, **expectations):
-    return gate(expectations, NODES, [web(), m.manifest(f"networking.k8s.io/{version}", "Ingress", "web")])
+    return gate(expectations, CLUSTER, [web(), m.manifest(f"networking.k8s.io/{version}", "Ingress", "web")])
 
 
 # The rule and what varies: a function that builds the case, the last value that passes and the first that fails.
@@ -85,7 +87,7 @@ LIMITS = {
     "cost atMost": (lambda n: whole_nodes(5, {"cost": {"catalogue": "types.json", "atMost": n}}), 2, 1.99),
     "cost zero": (lambda n: whole_nodes(n, {"cost": {"catalogue": "types.json", "atMost": 0}}), 3, 4),
     "no-unread field": (
-        lambda field: gate({"noUnread": True}, NODES, [web(**{field: {"pool": "general"}})]),
+        lambda field: gate({"noUnread": True}, CLUSTER, [web(**{field: {"pool": "general"}})]),
         "nodeSelector",
         "nodeSelecter",
     ),
@@ -95,7 +97,7 @@ LIMITS = {
 
 
 def outcome(case):
-    result = case.run("--no-fixes", "--orders", "1")
+    result = case.run("--no-fixes")
     (scenario,) = result.report["scenarios"]
     return result.exit_code, [
         expectation["rule"] for expectation in scenario["expectations"] if not expectation["passed"]
