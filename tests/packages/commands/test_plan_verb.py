@@ -8,6 +8,7 @@ from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.schema import shipped_schema
 from tests.support.builders import node, pod
+from tests.support.input_files import write_list
 from tests.support.karpenter import ec2
 
 STORED = Path(__file__).parent / "golden"
@@ -16,6 +17,7 @@ PRICED = ("--catalogue", "fixtures/plan/catalogue.yaml")
 RUNNING = ("--shrink", "-c", "fixtures/plan-shrink/cluster.yaml")
 PRICES = ("--catalogue", "fixtures/plan-shrink/prices.yaml")
 ONE = ("--catalogue", "fixtures/plan/one-shape.yaml")
+ANY_ORDER = ("--allow-caveat", "order-dependent")
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
@@ -24,11 +26,11 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
-        ("plan", (*RELEASE, *PRICED), 0),
-        ("plan-one-shape", (*RELEASE, *ONE), 0),
+        ("plan", (*RELEASE, *PRICED), 2),
+        ("plan-one-shape", (*RELEASE, *ONE), 2),
         ("plan-too-dear", (*RELEASE, *PRICED, "--max-cost", "2", "--headroom", "cpu=5%"), 1),
-        ("plan-markdown", (*RELEASE, *PRICED, "--trials", "2", "-o", "markdown"), 0),
-        ("plan-name", (*RELEASE, *PRICED, "--trials", "2", "-o", "name"), 0),
+        ("plan-markdown", (*RELEASE, *PRICED, *ANY_ORDER, "--trials", "2", "-o", "markdown"), 0),
+        ("plan-name", (*RELEASE, *PRICED, *ANY_ORDER, "--trials", "2", "-o", "name"), 0),
         ("shrink", (*RUNNING, *PRICES), 0),
         ("shrink-without-prices", RUNNING, 0),
         ("shrink-survives", (*RUNNING, *PRICES, "--survive", "nodes=1", "--headroom", "cpu=10%"), 0),
@@ -148,6 +150,21 @@ def test_plan_handles_rare_or_huge_extended_resources(run, tmp_path, monkeypatch
     Path("catalogue.json").write_text(json.dumps(catalogue))
     result = run("plan", "pod.json", "--catalogue", "catalogue.json", "-c", "cluster.json")
     assert result.code == 0, result.err
+
+
+@pytest.mark.parametrize(("cpu", "verdict"), [("1", "yes"), ("3", "unknown")], ids=["no new node", "a new node"])
+def test_absent_daemon_sets_are_a_doubt_only_if_a_node_is_added(run, tmp_path, monkeypatch, cpu, verdict):
+    monkeypatch.chdir(tmp_path)
+    exported = node("n1", "a", cpu="2")
+    exported["metadata"]["uid"] = "n1"
+    write_list("cluster.json", [exported, pod("running", "n1", cpu="100m")])
+    Path("pod.json").write_text(json.dumps(pod("p", cpu=cpu)))
+    Path("types.json").write_text(json.dumps({"InstanceTypes": [ec2("m5.xlarge", 4)]}))
+
+    report = json.loads(run("plan", "pod.json", "--catalogue", "types.json", "-c", "cluster.json", "-o", "json").out)
+
+    doubts = [finding["message"] for finding in report["findings"] if finding["weight"] == "unknown"]
+    assert (report["verdict"], any("DaemonSet" in doubt for doubt in doubts)) == (verdict, bool(report["nodes"]))
 
 
 @pytest.mark.parametrize("option", ["--catalogue", "--instance-types"])
