@@ -57,7 +57,6 @@ class ObjectValidation(AdmissionPlugin):
         yield from violations
         if request.method and not any(violation.is_certain for violation in violations):
             from kschedctl.control_plane.apiserver.client_side_apply import patch_order_doubts
-            from kschedctl.control_plane.apiserver.kept_field_clashes import kept_field_clashes
             from kschedctl.control_plane.apiserver.server_side_apply import apply_violations
             from kschedctl.control_plane.apiserver.variable_clashes import applied_clashes
 
@@ -67,6 +66,8 @@ class ObjectValidation(AdmissionPlugin):
             document = request.document or {}
             yield from applied_clashes(document, request.old_object, request.method, self.inputs.release)
             if request.old_object and (merge := self.inputs.release.merges.get(request.key)):
+                from kschedctl.control_plane.apiserver.kept_field_clashes import kept_field_clashes
+
                 yield from kept_field_clashes(merge)
             if request.method.is_server_side is False:
                 yield from patch_order_doubts(document, request.old_object, self.inputs.release)
