@@ -93,6 +93,7 @@ class ChangeOptions(Struct, frozen=True):
         FailMode | None,
         typer.Option(
             "--fail-mode",
+            metavar="MODE",
             help="Whether failed nodes are deleted (gone) or stay tainted as unreachable. By default they are "
             "deleted, and a result that depends on it is uncertain.",
         ),
