@@ -217,7 +217,8 @@ def test_invalid_inputs_replace_an_earlier_pass(api, inputs):
 def test_input_values_are_never_options_or_shell_code():
     inputs = {"GATE_SNAPSHOT": "--debug", "GATE_MANIFESTS": "a b\n\n$(id)\n", "GATE_SCENARIOS": "--debug"}
     arguments = ci.gate_arguments(inputs | {"GATE_ARGS": "--scale '$X y'"})
-    assert arguments[2:] == [
+    assert arguments == [
+        "--recursive",
         "--filename=a b",
         "--filename=$(id)",
         "--cluster=--debug",
@@ -230,7 +231,7 @@ def test_input_values_are_never_options_or_shell_code():
 
 def test_capacity_inputs_take_one_value_per_line():
     inputs = {"GATE_SNAPSHOT": "a", "GATE_SURVIVE": "nodes=1\nzones=1\n", "GATE_MAX_UTILIZATION": "cpu=80%"}
-    assert ci.gate_arguments(inputs)[2:-1] == ["--survive=nodes=1", "--survive=zones=1", "--max-utilization=cpu=80%"]
+    assert ci.gate_arguments(inputs)[1:-1] == ["--survive=nodes=1", "--survive=zones=1", "--max-utilization=cpu=80%"]
 
 
 @pytest.mark.parametrize(("value", "is_set"), [("true", True), ("True\n", True), ("false", False), ("", False)])

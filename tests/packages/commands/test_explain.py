@@ -322,7 +322,7 @@ def test_unsupported_resource_slice_is_a_caveat_only_for_dra_pods(run, tmp_path,
         pod = pod.replace("spec:", "spec:\n  resourceClaims: [{name: c, resourceClaimName: c}]")
     result = run("explain", "-", "-c", cluster, stdin=pod.encode())
     reported = "ignores 1 ResourceSlice in version resource.k8s.io/v1alpha3" in " ".join(result.out.split())
-    assert (reported, result.code) == ((True, 2) if claims else (False, 0))
+    assert (reported, result.code) == ((True, 1) if claims else (False, 0))
 
 
 def test_quiet_still_warns_about_version_mismatch(run, tmp_path):

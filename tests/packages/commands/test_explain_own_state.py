@@ -128,15 +128,15 @@ def test_workload_of_an_operator_is_answered_for_itself(kind):
 
 
 @pytest.mark.parametrize("name", ["one", "deploy/web", "node/a1", "nodes"])
-def test_caveat_applies_to_the_verdict_but_not_to_a_count(name):
+def test_caveat_is_the_headline_of_an_uncertain_state(name):
     old_node = NODE | {"status": NODE["status"] | {"nodeInfo": {"kubeletVersion": "v1.30.1"}}}
     objects = [old_node, WEB, REPLICA_SET, s.pod("one", REPLICA_SET)]
     headline, _, rest = ask(f"explain {name} -n shop", objects).stdout.partition("\n\n")
-    assert "1.30" in rest
-    assert "1.30" not in headline
+    assert headline.startswith("! Cannot tell")
+    assert "1.30" in headline
+    assert "a1" in rest  # the state is still shown
     assert ask(f"explain {name} -n shop -q", objects).stdout.split() == headline.split()
-    strict = ask_json(f"explain {name} -n shop", objects, exit_codes=[2])
-    assert strict.report["verdict"] == "unknown"
+    assert ask_json(f"explain {name} -n shop", objects, exit_codes=[2]).report["verdict"] == "unknown"
 
 
 @pytest.mark.parametrize(

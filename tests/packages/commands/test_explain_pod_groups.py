@@ -31,7 +31,7 @@ def explain_args(name: str, *more: str) -> tuple[str, ...]:
         ("without-gangs-1-36", explain_args("too-big", "--kubernetes-version", "1.36", "-q"), 1),
         ("preempts", explain_args("preempts"), 1),
         ("racks", explain_args("racks", *TOPOLOGY), 0),
-        ("job", explain_args("job"), 0),
+        ("job", explain_args("job"), 2),
         ("too-few", explain_args("too-few"), 1),
         ("no-group", explain_args("no-group"), 1),
     ],

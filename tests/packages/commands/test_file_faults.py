@@ -48,6 +48,8 @@ def inputs(in_tmp_path):
 def test_failure_at_the_second_file_keeps_the_first(monkeypatch, command, call, has_files):
     if has_files:
         cli.run(*command.format("old.json").split())
+        if "--names-to" in command:  # the names of another redaction would be refused before anything is written
+            Path("out/names.json").write_text("{}")
     before = contents()
     real_call = getattr(os, call)
     calls = []

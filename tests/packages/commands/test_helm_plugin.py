@@ -120,7 +120,9 @@ def test_helm_runs_the_plugin_and_passes_on_its_exit_code(monkeypatch):
     write_chart()
     write_files(cluster=snapshot(deployed()), fits={"replicas": 4}, large={"replicas": 5})
     command = ["helm", "whatif", "upgrade", "api", "./web", "-n", "shop", "-c", "cluster.json", "--no-fixes", "-f"]
-    assert [subprocess.run([*command, name], check=False).returncode for name in ("fits.json", "large.json")] == [0, 1]
+    # The cluster does not show whether the template changes, and a rollout of four pods would have no room.
+    cases = (["fits.json", "--allow-caveat", "rollout-may-be-stuck"], ["large.json"], ["fits.json"])
+    assert [subprocess.run([*command, *case], check=False).returncode for case in cases] == [0, 1, 2]
 
 
 @pytest.mark.needs("helm")

@@ -97,7 +97,7 @@ def test_sigterm_or_sighup_leaves_no_partial_file(tmp_path, number):
     code = f"""
 import os, signal
 signal.signal({int(number)}, signal.SIG_DFL)  # whoever runs the tests may ignore it
-from kschedctl.sources import atomic_write
+from kschedctl.sources.files import atomic_write
 write = atomic_write.write_lines
 def ended(stream, items):
     os.kill(os.getpid(), {int(number)})

@@ -610,5 +610,5 @@ def test_every_row_is_used_and_expects_a_difference():
 @pytest.mark.parametrize("command", ["gate", "simulate --scenario"])
 @pytest.mark.usefixtures("outcome_of")
 def test_pod_templates_apply_to_a_scenario_that_names_its_cluster(run, command):
-    arguments = [*command.split(), "own-cluster.json", "--no-fixes"]
+    arguments = [*command.split(), "own-cluster.json", "--no-fixes", "--allow-caveat=kinds-not-evaluated"]
     assert [run(*arguments, *option).code for option in ([], ["--pod-templates=templates.json"])] == [0, 1]

@@ -153,12 +153,12 @@ def test_exit_code_is_1_if_any_pod_stays_pending(run, pods, explain, preempt, ou
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_caveat_on_any_pod_is_uncertain(run, verb):
+def test_caveat_on_any_pod_is_shown_with_the_failure(run, verb):
     selector = {"namespaceSelector": {"matchLabels": {"a": "b"}}, "labelSelector": {}, "topologyKey": "x"}
     near = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [selector]}}
     result = run(verb, "-c", write_yaml("cluster.yaml", [*NODES, *SMALL, pod("near", affinity=near)]))
-    assert result.code == 2
-    assert "the answer may be wrong" in result.err
+    assert result.code == 1
+    assert "Uncertain: the cluster input has no Namespace" in result.out
 
 
 @pytest.mark.parametrize("verb", VERBS)

@@ -84,4 +84,5 @@ def test_each_member_reports_all_victims_in_1_36(run, gates, outcomes):
     on = f"GenericWorkload=true,GangScheduling=true{gates}"
     result = answers(run, *gang("preempts"), "--kubernetes-version", "1.36", "--feature-gates", on)
     assert {item["podOutcome"] for item in result} == outcomes
-    assert {tuple(victim["name"] for victim in item["podVictims"]) for item in result} == {("batch-0", "batch-1")}
+    victims = [item["victims"] if item["podVictims"] is None else item["podVictims"] for item in result]
+    assert {tuple(victim["name"] for victim in each) for each in victims} == {("batch-0", "batch-1")}
