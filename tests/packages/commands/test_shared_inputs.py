@@ -33,7 +33,7 @@ MISSPELLED = json.dumps(web(nodeSelecter={"a": "b"})).encode()
 def _files(in_tmp_path):
     write_list("c.json", [m.node("a1"), m.node("b1"), *app("api", "a1")])
     Path("web.json").write_text(json.dumps(web()))
-    Path("gate.json").write_text(json.dumps(scenario({"maxPending": 0})))
+    Path("gate.json").write_text(json.dumps(scenario({"maxPending": 0, "noUnread": False})))
     Path("sweep.json").write_text(json.dumps(scenario({"maxPending": 0}, kind="Sweep", axes=[{"seeds": [0]}])))
 
 

@@ -146,12 +146,12 @@ class TestRbacAllowsOnlyNodesAndPods:
 
     @pytest.fixture
     def simulate(self, run, server):
-        def run_with(*pods):
+        def run_with(*pods, flags=()):
             server.hook = self.forbid(server)
             node_ = node("n1")
             server.always("/api/v1/nodes", items("Node", node_))
             server.always("/api/v1/pods", items("Pod", *pods))
-            return run("simulate", "--kubeconfig", "config", "-q")
+            return run("simulate", "--kubeconfig", "config", "-q", *flags)
 
         return run_with
 
@@ -183,12 +183,10 @@ class TestRbacAllowsOnlyNodesAndPods:
 
     def test_pods_that_need_no_other_objects_are_evaluated(self, simulate):
         result = simulate(pod("a", cpu="1"))
-        assert (result.code, result.out) == (
-            0,
-            "! 1 pod scheduled, but the real outcome is uncertain: "
-            "services, limitranges and resourcequotas could not be read "
-            "(Forbidden)\n",
-        )
+        assert result.code == 2
+        assert result.out.endswith(": services, limitranges and resourcequotas could not be read (Forbidden)\n")
+        accepted = simulate(pod("a", cpu="1"), flags=("--allow-caveat", "kind-missing"))
+        assert (accepted.code, accepted.out) == (0, "✓ 1 pod scheduled\n")
 
 
 class TestRbacAllowsOnlyOneNamespace:
@@ -213,7 +211,7 @@ class TestRbacAllowsOnlyOneNamespace:
 
     def test_nodes_from_file_are_combined_with_live_pods(self, run):
         result = run("explain", "-n", "shop", "-c", "nodes.json", "--kubeconfig", "config", "-o", "json")
-        assert result.code == 0
+        assert result.code == 2
         report = json.loads(result.out)
         assert (report["pod"]["name"], report["selectedNode"], report["cluster"]["pods"]) == ("b", "n1", 1)
         caveats = {caveat["code"]: caveat for caveat in report["cluster"]["caveats"]}
@@ -223,7 +221,7 @@ class TestRbacAllowsOnlyOneNamespace:
     def test_pod_without_a_record_needs_the_forbidden_nodes(self, run):
         result = run("explain", "-n", "shop", "--kubeconfig", "config")
         assert result.code == 2
-        assert "the permission to list nodes is missing" in result.err
+        assert "the permission to list nodes is missing" in " ".join(result.out.split())
 
     def test_snapshot_hint_works(self, run):
         command = ["snapshot", "take", "--kubeconfig", "config", "-o", "shop.json"]
