@@ -87,7 +87,7 @@ def test_workload_of_another_scheduler_is_not_counted_as_coming_back():
     tried = {entry["workload"]["name"]: entry["tried"] for entry in Case("check", cluster).report()["workloads"]}
 
     assert tried == {"web": True, "batch": False}
-    assert "1 would come back" in cli.run("check", "-c", "cluster.json", "-q").stdout
+    assert "1 would come back" in cli.run("check", "-c", "cluster.json").text
 
 
 @pytest.mark.parametrize(("deadline", "is_stuck"), [("10:00:20", False), ("09:59:10", False), ("09:50:00", True)])

@@ -19,7 +19,6 @@ CPU = f"{SPEC}/containers/0/resources/requests/cpu"
 DISK = "/metadata/labels/disk"
 ON_SSD = {"nodeSelector": {"disk": "ssd"}}
 EXPLAIN = f"explain {m.NAMESPACE}/deployment/web"
-COMMANDS = [EXPLAIN, "explain r.json", "simulate -f r.json", "gate -f r.json", "drain a1", "check --fail-on degraded"]
 
 
 def node(name, zone="b", cpu=4000, taint="", **labels):
@@ -41,6 +40,11 @@ WEB = app("web", 3000, "a1", **ON_SSD)
 HEALTHY = [A1, B1, *WEB]
 UNLABELED = [A1, node("b1"), *WEB]
 RELEASE = [m.deployment("web", 1, m.pod_spec(3000, image="app:2", **ON_SSD))]
+BOTH_RUNNING = [A1, B1, *app("web", 3000, "a1", "b1", **ON_SSD)]
+ONE_PENDING = app("web", 3000, "a1", "", **ON_SSD)
+COMMANDS = ["explain r.json", "simulate -f r.json", "gate -f r.json", "drain a1", "check --fail-on degraded"]
+# The states before and after b1 loses its label. A named workload fails only if it lacks a pod.
+LOST_LABEL = {EXPLAIN: (BOTH_RUNNING, [A1, node("b1"), *ONE_PENDING])} | dict.fromkeys(COMMANDS, (HEALTHY, UNLABELED))
 
 
 def report_since(command, earlier, current, release=RELEASE):
@@ -64,24 +68,27 @@ def snapshot(objects, **header):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize("command", LOST_LABEL)
 def test_lost_label_is_named_and_restored(command):
-    report = report_since(f"{command} --save-fix fix.yaml", HEALTHY, UNLABELED)
+    earlier, current = ([*state, m.pdb("web", maxUnavailable=1)] for state in LOST_LABEL[command])
+    report = report_since(f"{command} --save-fix fix.yaml", earlier, current)
     assert changed(report) == [("b1", DISK, "ssd")]
     assert (report["fixes"][0]["proof"], first_paths(report)) == ("passes", [DISK])
     cli.run(*command.split(), "-c", "cluster.json", "--changes", "fix.yaml", exit_codes=[0])
 
 
-@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize("command", LOST_LABEL)
 def test_terminal_shows_the_old_value_without_fixes(command):
-    write_files(old=HEALTHY, cluster=UNLABELED, r=RELEASE)
+    earlier, current = LOST_LABEL[command]
+    write_files(old=earlier, cluster=current, r=RELEASE)
     text = cli.run(*command.split(), "-c", "cluster.json", "--since", "old.json", "--no-fixes").stdout
     assert re.search(r"In old\.json, .*disk.* was ssd", " ".join(text.split()))
 
 
-@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize("command", LOST_LABEL)
 def test_terminal_says_that_the_earlier_state_fails_too(command):
-    write_files(old=UNLABELED, cluster=UNLABELED, r=RELEASE)
+    _, current = LOST_LABEL[command]
+    write_files(old=current, cluster=current, r=RELEASE)
     text = cli.run(*command.split(), "-c", "cluster.json", "--since", "old.json", "--no-fixes").stdout
     assert "in old.json too" in " ".join(text.split())
 
@@ -99,7 +106,7 @@ def test_pass_stays_as_it_is():
 
 
 def test_two_independent_faults_are_restored_together():
-    report = report_since(EXPLAIN, HEALTHY, [A1, node("b1", taint="repair", rack="7"), *WEB])
+    report = report_since(EXPLAIN, BOTH_RUNNING, [A1, node("b1", taint="repair", rack="7"), *ONE_PENDING])
     assert sorted(changed(report)) == [("b1", DISK, "ssd"), ("b1", "/spec/taints/0", "")]
     paths = [{op["path"] for change in fix["changes"] for op in change["patch"]} for fix in report["fixes"]]
     assert {DISK, "/spec/taints/0"} in paths
@@ -213,7 +220,7 @@ def test_bad_input_is_an_error(path, words):
 
 
 def test_python_api():
-    write_files(old=HEALTHY, cluster=UNLABELED, r=RELEASE)
+    write_files(old=BOTH_RUNNING, cluster=[A1, node("b1"), *ONE_PENDING])
     report = explain_existing(Cluster.load("cluster.json").since("old.json"), "web", m.NAMESPACE, "deployment")
     assert report.blocked_workloads[0].cause.settings[0].before == "ssd"
 
@@ -273,5 +280,6 @@ def test_failed_expectation_of_a_scenario_is_explained(expectation):
 
 
 def test_cordon_of_the_request_is_not_undone_by_a_fix():
-    report = report_since(f"{EXPLAIN} --cordon b1", HEALTHY, HEALTHY)
+    report = report_since(f"{EXPLAIN} --cordon b1", BOTH_RUNNING, [A1, B1, *ONE_PENDING])
+    assert report["verdict"] == "no"
     assert not any("uncordon" in change["entry"] for fix in report["fixes"] for change in fix["changes"])
