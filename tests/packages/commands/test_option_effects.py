@@ -120,7 +120,9 @@ def exit_code(outcome):
 
 
 def is_refused(outcome):
-    return outcome.code == 2
+    """Whether there is an error, on stderr or in a scenario. An uncertain answer has the same exit code."""
+    has_error = any(line.startswith("error: ") for line in outcome.err.splitlines())
+    return outcome.code == 2 and (has_error or (is_json(outcome) and has("error")(outcome)))
 
 
 def wrote_file(outcome):
@@ -136,7 +138,7 @@ def is_json(outcome):
 
 
 def fits(outcome):
-    assert outcome.code in (0, 1), outcome.err
+    assert not is_refused(outcome), outcome.err
     if outcome.report["kind"] == "SideBySide":
         _, second = outcome.report["sides"]
         return second["placed"] == second["wanted"]
@@ -326,7 +328,7 @@ OUTPUT = [
     turns_on("--open", lambda outcome: "browser" in outcome.calls, omit="--output"),
     turns_on("--verbose", has_stderr, "-c other-kind.json"),
     turns_on("--debug", lambda outcome: "Traceback" in outcome.err),
-    turns_off("--allow-caveat unknown-version", is_refused, UNCERTAIN),
+    turns_off("--allow-caveat unknown-version", lambda outcome: outcome.code == 2, UNCERTAIN),
     turns_on("--timings", has_stderr),
     turns_on("--metrics-file out.txt", wrote_file),
     turns_on("--save-fix out.yaml", wrote_file, "-c cordoned.json", omit="--no-fixes"),
@@ -402,9 +404,9 @@ CAPACITY_AND_PLAN = [
     blocks("--max-utilization cpu=10%"),
     unblocks("--only-new", "-c pinned.json --survive nodes=1"),
     unblocks("--except-pinned", "-c pinned.json --survive nodes=1"),
-    Effect("--trials 1", exit_code, 0, 2, f"{PRICED} --survive nodes=1"),
+    Effect("--trials 1", exit_code, 0, 2, f"{PRICED} --survive nodes=1 --allow-caveat kind-absent"),
     Effect("--shrink", field("kind"), "NodePlan", "Consolidation", question=""),
-    turns_off("--keep '*'", lambda outcome: bool(outcome.report["nodes"]), question="--shrink"),
+    turns_off("--keep '*'", lambda outcome: bool(outcome.report["nodes"]), question="--shrink --survive none"),
 ]
 COMPARE_AND_SWEEP = [
     blocks("--to-cluster full.json"),
