@@ -102,7 +102,7 @@ def test_cluster_without_nodes_can_be_sized():
     write("sweep.yaml", [m.manifest("kschedctl.dev/v1alpha1", "Sweep", "size", manifests=["release"], axes=axes)])
     for command in ("capacity release --target 9 --shape node.yaml", "sweep sweep.yaml -j 1"):
         assert cli.run(*command.split(), "-c", "empty.yaml", "-ojson").report["verdict"] == "no"
-    assert "no Nodes" in error_of("capacity release -c empty.yaml")
+    assert "no Nodes" in cli.run("capacity", "release", "-c", "empty.yaml", exit_codes=[2]).text
 
 
 def test_csinode_of_another_name_is_used_or_rejected():
@@ -125,6 +125,6 @@ def test_unknown_node_name_beside_an_autoscaler_is_a_no(command):
 
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "capacity", "gate", "drain b"])
 def test_manifests_can_come_from_stdin(run, command):
-    write("export/b.yaml", [m.node("b")])
+    write("export/b.yaml", [m.node("b"), m.pdb("nothing", maxUnavailable=1)])
     arguments = [*command.split(), "-c", "export", "-f", "-", "--no-fixes"]
     assert [run(*arguments, stdin=json.dumps(app("web", 1, cpu)).encode()).code for cpu in (100, 9000)] == [0, 1]
