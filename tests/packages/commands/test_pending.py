@@ -70,7 +70,7 @@ def test_equivalent_pods_are_grouped_and_each_listed_once(run, verb):
 def without_name(report):
     """Remove the pod's name from a report, along with `rooms`, which only single-pod reports have.
 
-    A blocked workload and the summary count the pods that the report stands for, and a cause calls one pod "it".
+    A blocked workload, `together` and the summary count the pods that the report stands for. A cause calls one "it".
     """
     counts = [[row["count"] for row in entry["facts"]["pods"]] for entry in report["blocked"]]
     text = json.dumps(report).replace(report["pod"]["name"], "POD")
@@ -80,6 +80,8 @@ def without_name(report):
         assert entry.pop("pods") == 1 + len(report["pod"]["equalPods"])
     summary = report["summary"]
     assert summary["wanted"] == 1 + len(report["pod"]["equalPods"])
+    if together := report.pop("together"):
+        assert together["wanted"] == summary["wanted"]
     return report | {"pod": None, "rooms": [], "summary": (summary["victims"], summary["nodes"])}
 
 
