@@ -102,15 +102,11 @@ def test_pods_not_replaced_after_a_node_failure_are_reported(ask, running, mode,
 def test_pods_on_a_failed_node_do_not_count_as_placed(ask, mode, tolerations):
     pods = [replica(f"w-{name}", name, "web", labels=WEB, tolerations=tolerations) for name in "ab"]
     failure = {"changes": [{"remove-node": "a"}], "failMode": mode}
-    spread = scenario({"spread": [{"workload": "rs/web", "over": ZONE, "minDomains": 2}]}, **failure)
+    no_default = {"schedulable": False}  # a pod that stays on the failed node would fail it
+    spread = scenario(no_default | {"spread": [{"workload": "rs/web", "over": ZONE, "minDomains": 2}]}, **failure)
+    on_nodes = scenario(no_default | {"onNodes": [{"workload": "rs/web", "nodes": "b"}]}, **failure)
     assert ask("gate g.json -c c.json", c=[*NODES, workload("ReplicaSet", "web", 2), *pods], g=spread)[0] == 1
-    assert (
-        ask(
-            "gate g.json -c c.json",
-            g=scenario({"onNodes": [{"workload": "rs/web", "nodes": "b"}]}, **failure),
-        )[0]
-        == 0
-    )
+    assert ask("gate g.json -c c.json", g=on_nodes)[0] == 0
 
 
 def test_pod_on_an_unreachable_node_is_not_healthy_for_its_pdb(ask):

@@ -138,7 +138,7 @@ def test_single_database_is_a_doubt_only_outside_a_cloud_pool(labels, verdict):
     case = Case("check --allow-caveat kind-absent", cluster)
 
     assert case.report()["verdict"] == verdict
-    assert "1 would stay down after a zone loss" in cli.run(*case.arguments, "-q").stdout
+    assert "1 would stay down after a zone loss" in cli.run(*case.arguments).text
 
 
 @pytest.mark.parametrize(("fail_on", "verdict"), [("down", "yes"), ("blocks-maintenance", "unknown")])
@@ -202,7 +202,7 @@ def test_headline_names_the_pool_of_the_workload_that_cannot_grow():
 
 def test_since_leads_with_the_pool_that_has_changed():
     write_list("earlier.json", two_pools(400))
-    case = Case("capacity --orders 1 --since earlier.json", two_pools(1000))
+    case = Case("capacity --orders 1 --since earlier.json --allow-caveat growth-covers-little", two_pools(1000))
 
     assert [len(pool["workloads"]) for pool in case.report()["since"]["pools"]] == [0, 1]
     assert "Pool apps went from 10% to 25%" in cli.run(*case.arguments, "-q").stdout
