@@ -9,7 +9,6 @@ from tests.laws.other_interfaces import mcp_verdict, parse_question, python_verd
 from tests.support import cli
 
 VERDICT_BY_EXIT_CODE = {0: "yes", 1: "no", 2: "unknown"}
-SUCCESS_KEYS = ("possible", "passed")
 LISTS_RESULTS = ("Simulation", "Drain", "Capacity", "NodePlan", "Consolidation", "Explanation", "Preemption")
 """The kinds of report for which `-o name` lists what has succeeded. The others list failures, or facts."""
 
@@ -81,8 +80,10 @@ def claimed_successes(report: dict, names: str) -> Iterator[str]:
     """Yield what a script could take for a success, although the verdict is not yes."""
     items = report.get("items", [report])
     for item in items:
-        if item["verdict"] != "yes":
-            yield from (f"{key} is true" for key in SUCCESS_KEYS if item.get(key))
+        if item["verdict"] != "yes" and item.get("passed"):
+            yield "passed is true"
+        if item["verdict"] == "no" and item.get("possible"):
+            yield "possible is true"
         if item["verdict"] == "no" and item.get("outcome") == "Scheduled":
             yield "outcome is Scheduled"
     lists_results = any(item["kind"] in LISTS_RESULTS for item in items)

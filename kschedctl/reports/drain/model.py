@@ -125,7 +125,9 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied before the drain, in order.")]
     nodes: Annotated[list[str], doc("The drained nodes.")]
-    possible: Annotated[bool, doc("Whether the verdict is yes. Before 0.15, it was what `completes` is now.")]
+    possible: Annotated[
+        bool, doc("Whether `completes` is true and the verdict is not no. Before 0.15, the same as `completes`.")
+    ]
     completes: Annotated[
         bool | None,
         doc("Whether the simulated drain ends with every replacement pod on another node. Null before 0.15."),
@@ -181,7 +183,7 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.completes is not None:  # an earlier release's report stays as it was stored
-            force_setattr(self, "possible", self.verdict == "yes")
+            force_setattr(self, "possible", self.completes and self.verdict != "no")
 
     @property
     def succeeds(self) -> bool:

@@ -166,7 +166,9 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     catalogue: Annotated[str, doc("The catalog file.")]
     headroom: Annotated[list[str], doc("Resources kept free on every node.")]
     survives: Annotated[dict[str, int], doc("How many nodes and zones may fail at once.")]
-    possible: Annotated[bool, doc("Whether the verdict is yes. Before 0.15, it was what `found` is now.")]
+    possible: Annotated[
+        bool, doc("Whether `found` is true and the verdict is not no. Before 0.15, the same as `found`.")
+    ]
     found: Annotated[
         bool | None,
         doc("Whether the plan schedules every pod, survives the failures and meets the cost limit. Null before 0.15."),
@@ -213,7 +215,7 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.found is not None:  # an earlier release's report stays as it was stored
-            force_setattr(self, "possible", self.verdict == "yes")
+            force_setattr(self, "possible", self.found and self.verdict != "no")
 
     @property
     def is_found(self) -> bool:
