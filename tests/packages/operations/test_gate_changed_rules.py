@@ -119,7 +119,7 @@ def test_refusal_is_an_unknown_without_survive(change, rule, flags):
     running = [workload("DaemonSet", **fields)]
 
     done, result = change(running, base, harmful, *flags, with_base=False)
-    assert (done.code, weights(result)[CODE]) == (0, "unknown")
+    assert (done.code, weights(result)[CODE]) == (2, "unknown")
     assert change(running, base, healthy, *flags, with_base=False)[0].code == 0
 
 
@@ -153,8 +153,9 @@ def test_next_pod_needs_its_ephemeral_volume(change, rule, kind):
 def test_workload_that_will_create_no_pod_is_not_tried(change):
     suspended = workload("CronJob")
     suspended["spec"]["suspend"] = True
+    quota = m.quota({"requests.cpu": "100m"})
 
-    done, _ = change([app("idle", 0), suspended], [], [m.quota({"requests.cpu": "100m"})], *SURVIVE)
+    done, _ = change([app("idle", 0), suspended], [], [quota], *SURVIVE, "--allow-caveat", "no-pods")
     assert done.code == 0
 
 

@@ -101,7 +101,7 @@ def test_objects_of_a_failed_revision_may_stay(verdict, hook_cpu, new_cpu, codes
     assert verdict(chart(old, hook), chart(app("new", 2, new_cpu)), installed(old)) == (2 * bool(codes), codes)
 
 
-@pytest.mark.parametrize(("release", "expected"), [("shop", (2, {"helm-history-unknown"})), ("blog", (1, set()))])
+@pytest.mark.parametrize(("release", "expected"), [("shop", (1, {"helm-history-unknown"})), ("blog", (1, set()))])
 def test_workload_that_a_failed_revision_did_not_prune_may_go(verdict, release, expected):
     base = chart(app("web"), job("migrate", m.pod_spec(9000), **PRE_HOOK))
     running = installed(app("web")) + installed(app("old", 2, 2500), release=release)

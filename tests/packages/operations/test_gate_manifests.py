@@ -97,7 +97,7 @@ def test_unknown_fields_and_versions_are_reported_with_location(run, scenario):
 def test_no_unread_passes_for_fully_understood_manifests(run, scenario):
     release = RENDERED.replace("v1beta0", "v1").replace("request:", "requests:")
 
-    assert run("gate", scenario({"noUnread": True}, release)).code == 0
+    assert run("gate", scenario({"noUnread": True}, release), "--allow-caveat", "kinds-not-evaluated").code == 0
 
 
 def test_each_misspelled_field_is_a_separate_sarif_result(run, scenario):

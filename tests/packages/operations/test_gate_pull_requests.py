@@ -367,7 +367,9 @@ def test_manifest_without_namespace_is_unknown_if_its_namesake_runs_elsewhere(
 )
 @pytest.mark.parametrize(("others", "replicas", "code"), [([], 3, 2), ([], 2, 0), ([STUCK], 2, 0)])
 def test_placement_is_uncertain_while_pods_of_its_workload_are_pending(gate, expect, others, replicas, code):
-    assert gate([], [app("api", replicas, 3000), *others], expect=expect)[0].code == code
+    head = [app("api", replicas, 3000), *others]
+
+    assert gate([], head, expect=expect | {"schedulable": False})[0].code == code
 
 
 def test_pods_that_a_quota_refuses_anyway_lose_no_margin(gate):
