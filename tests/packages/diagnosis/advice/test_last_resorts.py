@@ -149,6 +149,13 @@ def test_one_of_two_affinity_terms_that_no_pod_matches_together_is_made_preferre
     assert list(passing_fixes(Case("gate", cluster, release))) == ["affinity-drop"]
 
 
+def nodes_with_csi_driver():
+    """Without CSINodes, a fix that attaches a volume would rest on an assumption."""
+    driver = {"name": m.CSI_DRIVER, "nodeID": "id", "topologyKeys": [m.ZONE]}
+    csi_nodes = [m.manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": [driver]}) for name in ("a1", "b1")]
+    return [m.node("a1"), m.node("b1", "b"), *csi_nodes]
+
+
 def disk_in_zone(zone, claim_name="data", volume_name="disk"):
     claim = s.pvc(claim_name, volumeName=volume_name) | {"status": {"phase": "Bound"}}
     claim = annotated(claim, {"pv.kubernetes.io/bind-completed": "yes"})
@@ -157,7 +164,7 @@ def disk_in_zone(zone, claim_name="data", volume_name="disk"):
 
 @commands
 def test_selector_gives_way_to_the_zone_of_a_bound_volume(command):
-    cluster = [m.node("a1"), m.node("b1", "b"), *disk_in_zone("a")]
+    cluster = [*nodes_with_csi_driver(), *disk_in_zone("a")]
     release = [web(1, volumes=s.with_pvc("data")["volumes"], nodeSelector={m.ZONE: "b"})]
 
     assert list(passing_fixes(Case(command, cluster, release))) == ["selector-drop"]
@@ -165,7 +172,7 @@ def test_selector_gives_way_to_the_zone_of_a_bound_volume(command):
 
 @commands
 def test_larger_node_is_in_the_zone_of_a_bound_volume(command):
-    cluster = [m.node("a1"), m.node("b1", "b"), *disk_in_zone("b")]
+    cluster = [*nodes_with_csi_driver(), *disk_in_zone("b")]
 
     fixes = passing_fixes(Case(command, cluster, [web(1, 20_000, volumes=s.with_pvc("data")["volumes"])]))
 
@@ -194,7 +201,7 @@ def test_larger_node_is_the_alternative_to_a_small_cut_unless_the_pod_selects_a_
 
 @pytest.mark.parametrize(("zones", "sources"), [("aa", ["a1"]), ("ab", ["a1", "b1"])])
 def test_larger_nodes_go_to_the_zones_of_a_stateful_sets_volumes(zones, sources):
-    cluster = [m.node("a1"), m.node("b1", "b"), m.storage_class()]
+    cluster = [*nodes_with_csi_driver(), m.storage_class()]
     for ordinal, zone in enumerate(zones):
         cluster += disk_in_zone(zone, f"data-db-{ordinal}", f"disk-{ordinal}")[1:]
 

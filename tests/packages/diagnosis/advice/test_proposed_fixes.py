@@ -344,6 +344,6 @@ def test_unit_is_corrected_only_if_the_pod_then_fits(command, amount, expected):
 
     result = case.run()
 
-    assert result.exit_code == 0
+    assert result.exit_code == (0 if amount.endswith("Mi") else 2)
     assert list(map(edits, result.report["fixes"])) == expected
     assert case.report()["fixes"] == []
