@@ -24,7 +24,8 @@ def checkouts(in_tmp_path):
 
 def gate(path, exit_code):
     Path("cluster.json").write_text(json.dumps([*NODES, NAMESPACE]))
-    result = cli.run("gate", "-f", path, "--base", "out/base", "-c", "cluster.json", exit_codes=(exit_code,))
+    options = ("--base", "out/base", "-c", "cluster.json", "--allow-caveat", "no-pods")
+    result = cli.run("gate", "-f", path, *options, exit_codes=(exit_code,))
     return " ".join((result.stdout + result.stderr).split())
 
 

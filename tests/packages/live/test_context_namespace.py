@@ -62,7 +62,7 @@ def test_simulate_and_capacity_default_to_context_namespace(cli, arguments):
 def test_falls_back_to_namespace_if_cluster_wide_list_is_forbidden(cli, server):
     server.always("/api/v1/pods", status(403, "Forbidden", "pods is forbidden"))
     server.always("/api/v1/namespaces/shop/pods", items("Pod", pod("web", namespace="shop")))
-    assert "only namespace shop" in cli("explain web")
+    assert "only namespace shop" in cli("explain web --allow-caveat namespace-only")
 
 
 def test_kubeconfig_can_be_read_from_a_pipe(cli, kubeconfig):

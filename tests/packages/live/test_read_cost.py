@@ -141,7 +141,7 @@ def test_lasting_429_on_an_optional_kind_is_a_gap(run_live, server, name, timeou
     server.always(SCALED_OBJECTS, status(429, "TooManyRequests", "storage is (re)initializing"))
     done = run_live(f"gate -f release.yaml --timeout {timeout}", app(name))
 
-    assert (done.code, weights(done, "kind-missing")) == (0, [weight])
+    assert (done.code, weights(done, "kind-missing")) == (0 if weight == "note" else 2, [weight])
     assert "continuing without scaledobjects.keda.sh" in done.err
 
 
