@@ -397,6 +397,6 @@ def test_only_kinds_that_may_create_pods_make_it_uncertain(run, simulated, api_v
 def test_built_in_custom_workload_definitions_match_schema():
     from importlib.resources import files
 
-    data = json.loads(files("kschedctl.sources").joinpath("custom_workloads.json").read_text())
+    data = json.loads(files("kschedctl.sources.operators").joinpath("custom_workloads.json").read_text())
     jsonschema.Draft202012Validator(pod_templates_schema()).validate(data)
     assert ("argoproj.io", "Rollout") in built_in_rules()

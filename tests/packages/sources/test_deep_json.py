@@ -15,7 +15,8 @@ from tests.support.cases import web
 def test_manifest_has_the_depth_limit_of_yaml(manifest, depth, is_rejected, in_tmp_path):
     Path("deep.json").write_text(json.dumps(manifest).replace('"NESTED"', "[" * depth + "]" * depth))
 
-    result = cli.ask("simulate -f deep.json", [m.node("a1")], exit_codes=cli.ANY_VERDICT)
+    command = "simulate -f deep.json --allow-caveat unknown-fields --allow-caveat no-pods"
+    result = cli.ask(command, [m.node("a1")], exit_codes=cli.ANY_VERDICT)
 
     assert (result.exit_code == 2) == is_rejected
     assert ("nested too deeply" in result.stderr) == is_rejected
