@@ -130,7 +130,9 @@ def test_the_weaker_of_two_overlapping_pdbs_is_deleted(report_for, rule, deleted
 def test_patch_can_remove_the_selected_node_of_a_pvc(report_for):
     claim = s.pvc("data", storageClassName="zonal")
     claim["metadata"]["annotations"] = {"volume.kubernetes.io/selected-node": "gone"}
-    report = report_for("explain", [m.storage_class(), claim, s.pod("web", on="", spec=s.with_pvc("data"))])
+    csi_node = m.manifest("storage.k8s.io/v1", "CSINode", "a1", spec={"drivers": []})
+    pod = s.pod("web", on="", spec=s.with_pvc("data"))
+    report = report_for("explain", [m.storage_class(), csi_node, claim, pod])
     assert (report["fixes"][0]["proof"], first_setting(report)["object"]["name"]) == ("passes", "data")
 
 

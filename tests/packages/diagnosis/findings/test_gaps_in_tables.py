@@ -28,8 +28,10 @@ def claim(mode="ReadWriteOnce", name="data", **fields):
 
 
 def doubts(cluster, release):
-    report = cli.ask_json("gate --no-fixes", [*BASE, CSI_NODE, *cluster], release, exit_codes=[0]).report
-    return open_findings(report)
+    result = cli.ask_json("gate --no-fixes", [*BASE, CSI_NODE, *cluster], release, exit_codes=cli.ANY_VERDICT)
+    codes = open_findings(result.report)
+    assert result.exit_code == (2 if codes else 0)
+    return codes
 
 
 SETTING = {"containers": [{"name": "app", "image": "nfs:1", "args": ["--provisioner=example.com/nfs"]}]}

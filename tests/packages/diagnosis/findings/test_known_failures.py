@@ -121,9 +121,10 @@ def test_no_from_the_simulation_is_a_finding_too(report_of, command):
 
 def test_unknown_never_has_a_check_mark(run_given, report_of, command):
     typo = Input([], [m.pod("probe", SPEC | {"nodeSelecter": {}})])
-    exit_code, out = run_given(command, typo)
+    expectations = {"schedulable": "all", "noUnread": False}
+    exit_code, out = run_given(command, typo, expectations=expectations)
     assert (exit_code, out[0]) == (2, "!")
-    assert report_of(command, typo)[1]["verdict"] == "unknown"
+    assert report_of(command, typo, expectations=expectations)[1]["verdict"] == "unknown"
 
 
 def test_blocker_outranks_an_unknown(run_given, command):
@@ -164,7 +165,8 @@ def test_explain_does_not_block_an_update_on_the_volume_of_its_own_old_pod(repor
 @pytest.mark.parametrize("expectations", [{"survives": {"nodes": 1}}, {"drainable": "a1"}])
 @pytest.mark.parametrize(("backoff_limit", "expected"), [(0, 1), (6, 0)])
 def test_job_that_a_disruption_would_fail_blocks_the_gate(run_given, expectations, backoff_limit, expected):
-    assert run_given("gate", Input(job(backoff_limit), [PROBE]), expectations=expectations)[0] == expected
+    cluster = [*job(backoff_limit), m.pdb("unused", maxUnavailable=1)]
+    assert run_given("gate", Input(cluster, [PROBE]), expectations=expectations)[0] == expected
 
 
 def test_ci_formats_fail_at_the_manifest_of_a_blocker(run_given):

@@ -137,7 +137,9 @@ def test_snapshot_keeps_nodes_protected_from_scale_down(run, key, removed):
     run("snapshot", "convert", "held", "-o", "snapshot")
 
     for path in ("held", "snapshot"):
-        result = run("plan", "--shrink", "-c", path, "-o", "name")
+        result = run(
+            "plan", "--shrink", "--survive", "none", "--allow-caveat", "kind-absent", "-c", path, "-o", "name"
+        )
 
         assert result.out.split() == removed
         assert result.code == (0 if removed else 1)
