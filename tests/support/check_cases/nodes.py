@@ -409,3 +409,9 @@ CASES["overhead-counted-twice"] = {
     "earlier version": (NOTHING, sandboxed(4, "1.36")),
     "repaired version": (NOTHING, sandboxed(4, "1.38")),
 }
+
+CASES["replicas-do-not-fit"] = {
+    "all fit": (NOTHING, explain([web(2, 3000)])),
+    "one too many": (BLOCKER, explain([web(3, 3000)])),
+    "none fits": (NOTHING, explain([web(3, 5000)])),
+}

@@ -9,7 +9,8 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
 def outcome(case):
-    result = case.run("--no-fixes")
+    # The cases have only the pods and PDBs that they are about.
+    result = case.run("--no-fixes", "--allow-caveat", "no-pods", "--allow-caveat", "kind-absent")
     findings = [finding for report in result.report.get("items", [result.report]) for finding in report["findings"]]
     return result.exit_code, {finding["code"]: finding["weight"] for finding in findings if finding["code"] in CASES}
 
