@@ -278,7 +278,7 @@ def test_strimzi_drops_some_labels_of_its_resource(label, code):
     assert gate(nodes("13Gi"), [resource]).exit_code == code
 
 
-@pytest.mark.parametrize(("memory", "codes"), [("5Gi", [0, 0]), ("7Gi", [1, 2])])
+@pytest.mark.parametrize(("memory", "codes"), [("5Gi", [0, 0]), ("7Gi", [1, 1])])
 def test_node_selector_of_a_running_pod_stays(memory, codes):
     cluster = [
         *nodes("9Gi"),
