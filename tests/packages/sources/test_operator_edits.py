@@ -286,7 +286,11 @@ def test_node_selector_of_a_running_pod_stays(memory, codes):
         *members("apps/StatefulSet/x-server", "x-server-0", "rabbitmq", nodeSelector={HOST: "n0"}),
     ]
     old, new = ([rabbit(image=IMAGE, resources=size(amount))] for amount in ("4Gi", memory))
-    assert [gate(cluster, new, *flags, base=old).exit_code for flags in (["--base", "base.json"], [])] == codes
+    results = [gate(cluster, new, *flags, base=old) for flags in (["--base", "base.json"], [])]
+    assert [result.exit_code for result in results] == codes
+    # Only the base revision shows that the selector stays, so without it a caveat could reverse a failure.
+    weights = [{finding["weight"] for finding in result.report["findings"]} for result in results]
+    assert ["unknown" in each for each in weights] == [False, True]
 
 
 def test_tls_sidecar_of_a_kafka_with_zookeeper_is_unknown():
