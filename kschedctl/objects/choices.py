@@ -26,5 +26,10 @@ class WithChoices(Struct, frozen=True):
 
     def __post_init__(self) -> None:
         for name, default in zip(reversed(self.__struct_fields__), reversed(self.__struct_defaults__), strict=False):
-            if isinstance(default, OptionChoice) and type(value := getattr(self, name)) is str:
-                force_setattr(self, name, type(default)(value))
+            if isinstance(default, OptionChoice):
+                self._convert_choice(name, type(default))
+
+    def _convert_choice(self, name: str, choices: type[OptionChoice]) -> None:
+        """Convert one option. A subclass calls this for an option whose default is None, and so names no enum."""
+        if type(value := getattr(self, name)) is str:
+            force_setattr(self, name, choices(value))

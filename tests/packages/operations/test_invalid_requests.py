@@ -58,6 +58,7 @@ def test_unread_subdirectory_can_be_read_as_advised(run, command):
         (kschedctl.SimulationQuestion, "effects", EffectsModel.IMMEDIATE),
         (kschedctl.PlanQuestion, "fail_mode", FailMode.UNREACHABLE),
         (kschedctl.ConsolidationQuestion, "fail_mode", FailMode.UNREACHABLE),
+        (kschedctl.CheckQuestion, "fail_mode", FailMode.GONE),
         (kschedctl.CheckQuestion, "fail_on", RiskEffect.DEGRADED),
         (SchedulingOptions, "tie_break", TieBreak.UPSTREAM),
     ],

@@ -18,6 +18,10 @@ class FailureOptions(SimulationOptions, frozen=True, kw_only=True):
     fail_mode: FailMode | None = None
     is_fail_mode_assumed: bool = False
 
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self._convert_choice("fail_mode", FailMode)
+
     def tolerance(self, nodes: int, zones: int = 0, *, except_pinned: bool = False) -> FailureTolerance:
         """Return the requirement to survive the loss of some nodes or zones."""
         is_assumed = self.is_fail_mode_assumed or self.fail_mode is None
