@@ -26,10 +26,12 @@ def gate(run_on):
     def run(cluster, base, head):
         other = named("ConfigMap", "other")
         write_list("base.json", [other, *base])
-        flags = ("--no-fixes", "-o", "json")
+        # The loss of a PVC's data has its own check.
+        flags = ("--no-fixes", "--allow-caveat", "volume-deleted", "-o", "json")
         scenario = {"base": ["base.json"]}
         code, out = run_on("gate", [*BASE, *STORAGE, *cluster], [other, *head], *flags, scenario_fields=scenario)
-        return code, {finding["code"] for finding in json.loads(out)["findings"] if finding["weight"] != "note"}
+        findings = [finding for finding in json.loads(out)["findings"] if not finding["accepted"]]
+        return code, {finding["code"] for finding in findings if finding["weight"] != "note"}
 
     return run
 

@@ -81,7 +81,8 @@ def test_fix_in_the_middle_of_a_stuck_surge(run_on, kind, make_spec, fix):
     }[fix]
     for command in ("simulate", "gate") if fix == "no surge" else ("simulate",):
         code, out = run_on(command, stuck_surge(kind, make_spec), [manifest])
-        assert code == (fix == "none"), out
+        assert code == {"none": 1, "rollback": 2}.get(fix, 0), out
+        assert ("--allow-caveat rollout-may-be-stuck" in out) == (fix == "rollback")
 
 
 @pytest.mark.parametrize(("policy", "code"), [("OrderedReady", 1), ("Parallel", 0)])
@@ -108,8 +109,8 @@ def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run_on, policy, c
 @pytest.mark.parametrize(("cpu", "quota"), [(200, "20"), (9000, "20"), (1500, "1")])
 def test_template_that_does_not_roll_is_tried(run_on, kind, fields, cpu, quota):
     cluster = [*with_pods(workload(kind, spec(100), **fields), spec(100)), m.quota({"requests.cpu": quota})]
-    expected = set() if cpu == 200 else {"later-pods-pending"}
-    assert result_of(run_on, "gate", cluster, [workload(kind, spec(cpu, 2), **fields)]) == (0, expected)
+    expected = (0, set()) if cpu == 200 else (2, {"later-pods-pending"})
+    assert result_of(run_on, "gate", cluster, [workload(kind, spec(cpu, 2), **fields)]) == expected
 
 
 @pytest.mark.parametrize(("suspend", "expected"), [(False, 1), (True, 2)])
@@ -143,7 +144,7 @@ def test_pod_that_tolerates_a_failed_node_is_not_replaced(run_on, tolerates):
     survives = {"survives": {"zones": 1}}
     for change in (("--fail-domain", f"{m.ZONE}=b"), ("--remove-node", "b1")):
         assert run_on("simulate", cluster, [live], *change, *unreachable)[0] == tolerates
-    assumed = (0, {"fail-mode-assumed"} if tolerates else set())
+    assumed = (2, {"fail-mode-assumed"}) if tolerates else (0, set())
     assert result_of(run_on, "simulate", cluster, [live], "--fail-domain", f"{m.ZONE}=b") == assumed
     assert result_of(run_on, "gate", cluster, [live], expectations=survives) == assumed
     assert run_on("gate", cluster, [live], *unreachable, expectations=survives)[0] == tolerates
