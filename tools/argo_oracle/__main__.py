@@ -1,4 +1,4 @@
-"""Compare `kschedctl render` and a strict gate with Argo CD's repo server package, on generated Applications."""
+"""Compare `kschedctl render` and a gate with Argo CD's repo server package, on generated Applications."""
 
 from __future__ import annotations
 

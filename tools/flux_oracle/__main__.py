@@ -1,4 +1,4 @@
-"""Compare `kschedctl render` and a strict gate with Flux's Go modules, on generated repositories."""
+"""Compare `kschedctl render` and a gate with Flux's Go modules, on generated repositories."""
 
 from __future__ import annotations
 

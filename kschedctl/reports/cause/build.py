@@ -91,7 +91,7 @@ def _lacks_resources(entry: BlockedWorkload) -> bool:
 
 
 def _joined(reason: str, evidence: Sequence[str]) -> str:
-    """Return a cause's `text`. Scripts split it into facts at the semicolons."""
+    """Return a cause's `text`: its reason and evidence on one line."""
     return "; ".join([reason, *map(as_clause, evidence)])
 
 
