@@ -44,7 +44,7 @@ def volume(key=BETA_ZONE, zone="a", handle="disk-1", **fields):
     ids=["affinity", "source", "mode", "unchanged", "successor of a beta label", "capacity"],
 )
 def test_update_cannot_move_a_persistent_volume(edited, is_rejected):
-    result = cli.ask_json("gate --no-fixes", [m.node("a1"), volume()], [edited])
+    result = cli.ask_json("gate --no-fixes --allow-caveat no-pods", [m.node("a1"), volume()], [edited])
 
     assert ("apply-rejected" in {finding["code"] for finding in result.report["findings"]}) == is_rejected
     assert result.exit_code == is_rejected

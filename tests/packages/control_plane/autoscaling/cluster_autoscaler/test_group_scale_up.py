@@ -379,10 +379,10 @@ def test_pod_that_only_the_real_scheduler_rejects_adds_no_nodes(deploy):
     assert (result.count, result.reasons[0].partition(":")[0]) == (0, "ignored")
 
 
-def test_drain_succeeds_with_autoscale_by_adding_a_node(ask):
+def test_drain_succeeds_by_adding_a_node(ask):
     cluster = [*MAIN, replica("web", "n1", cpu="1")]
-    assert ask("drain n1 -c cluster.json", cluster=cluster)[0] == 1
-    assert ask("drain n1 -c cluster.json --autoscale")[0] == 0
+    assert ask("drain n1 -c cluster.json --no-autoscale", cluster=cluster)[0] == 1
+    assert ask("drain n1 -c cluster.json")[0] == 0
 
 
 @pytest.mark.parametrize(
