@@ -168,10 +168,9 @@ def test_victims_lose_their_pods_before_the_preemptor_is_scheduled(ask):
     assert (code, nodes(report).total(), holds(report)) == (1, 1, {"kueue-quota-in-use": 2})
     assert sorted(eviction["pod"] for eviction in report["evictions"]) == ["shop/old-0", "shop/old-1"]
     _, report = ask("preempt release.json -c cluster.json")
-    assert (report["outcome"], [victim["workload"]["name"] for victim in report["kueue"]["victims"]]) == (
-        "Scheduled",
-        ["old"],
-    )
+    assert (report["outcome"], report["podOutcome"]) == ("Preempts", "Scheduled")
+    assert [victim["workload"]["name"] for victim in report["kueue"]["victims"]] == ["old"]
+    assert len(report["victims"]) == 2
     assert holds(ask(f"{SIMULATE} --no-preemption")[1]) == {"kueue-quota-in-use": 1}
 
 
