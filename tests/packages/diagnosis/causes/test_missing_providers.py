@@ -148,7 +148,7 @@ def test_cause_names_the_pv_that_lacks_only_the_class(size, is_named):
     assert any("disk-1" in sentence for sentence in cause["evidence"]) == is_named
 
 
-@pytest.mark.parametrize("command", ["explain", "simulate"])
+@pytest.mark.parametrize("command", ["explain", "simulate --no-autoscale"])
 @pytest.mark.parametrize(("age", "is_advised"), [(2, False), (45, True)])
 def test_no_fix_waits_for_an_autoscaler_whose_launches_fail(command, age, is_advised):
     fixes = Case(command, p.failed_launch(age=age, refusal="")).run().report["fixes"]
