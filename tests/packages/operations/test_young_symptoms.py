@@ -6,7 +6,17 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import patched
-from tests.support.moving_clusters import NODES, ask, counted_pdb, deployment, hosts, pulling, unready, web
+from tests.support.moving_clusters import (
+    NODES,
+    ask,
+    counted_pdb,
+    deployment,
+    hosts,
+    pulling,
+    stateful_set,
+    unready,
+    web,
+)
 from tests.support.own_formats import scenario
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -96,3 +106,12 @@ def test_release_does_not_doubt_a_young_symptom_of_its_own_workload():
     cluster = cluster_with(SYMPTOMS["throttled"](SECOND, 0.5), m.manifest("v1", "Namespace", "shop"))
 
     assert ask("gate", cluster, [web(4)])["verdict"] == "yes"
+
+
+@pytest.mark.parametrize(("workload", "verdict"), [("statefulset/db", "unknown"), ("deploy/web", "yes")])
+def test_change_that_waits_for_an_unready_replica_stays_in_doubt(workload, verdict):
+    live, first, second = stateful_set("db", hosts(2))
+    cluster = cluster_with(SECOND, live, unready(first, 0.5), second)
+
+    assert ask(f"simulate --scale shop/{workload}=4", cluster)["verdict"] == verdict
+    assert ask("simulate", cluster)["verdict"] == "yes"
