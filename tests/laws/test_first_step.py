@@ -42,7 +42,7 @@ def test_first_step_makes_progress(name):
 
 def simulation_of(*workloads):
     cluster = write_objects("cluster.json", [m.node("n1", "a"), m.manifest("v1", "ServiceAccount", "default", "shop")])
-    return f"simulate -c {cluster} -f {write_objects('release.json', workloads)}"
+    return f"simulate --allow-caveat no-pods -c {cluster} -f {write_objects('release.json', workloads)}"
 
 
 MISTYPED = m.deployment("web", 1, m.pod_spec(100, nodeSelector={m.HOSTNAME: "n-1"}))

@@ -56,11 +56,12 @@ def test_drain_without_pdbs_is_uncertain_until_its_caveat_is_allowed(trial, name
     state.write()
     write_export("cluster.json", state.objects(), without_kind="PodDisruptionBudget")
     drain = Change("drain", "n2")
-    answer = ask(QUESTIONS[name], drain)
+    question = QUESTIONS[name] + " --survive none" * (name == "shrink")  # the three nodes that remain have no spare
+    answer = ask(question, drain)
     assert answer.verdict == "unknown"
     assert answer.exit_code == 2
     allowed = " ".join(f"--allow-caveat {code}" for code in sorted(answer.open_findings))
-    assert ask(f"{QUESTIONS[name]} {allowed}", drain).exit_code == 0
+    assert ask(f"{question} {allowed}", drain).exit_code == 0
 
 
 @law(seeds=4)

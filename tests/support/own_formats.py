@@ -15,5 +15,5 @@ def catalogue(like, name="same", **fields):
 
 
 def caveats(report):
-    """The codes of the caveats that count for."""
+    """The codes of the caveats that are more than notes."""
     return [caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["weight"] != "note"]

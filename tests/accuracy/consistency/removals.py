@@ -82,7 +82,7 @@ def _passes(arguments: list[str], items: list[dict]) -> bool | None:
     Path("cluster.json").write_text(json.dumps(m.as_list(items)))
     with contextlib.suppress(cli.NoAnswerError):
         flags = ["--no-fixes", "--kubernetes-version", "1.34", "-q"]
-        return cli.run(*arguments, "-c", "cluster.json", *flags).passed
+        return cli.run(*arguments, "-c", "cluster.json", *flags, exit_codes=(0, 1)).passed
     return None
 
 
