@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from unittest.mock import patch
 
 from commands import one_screen
+from kschedctl.reports.command_target import with_context
 from kschedctl.reports.diagnostic import build
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.diagnostic.subject import Answer
@@ -52,10 +53,11 @@ class Screen:
 
 def effects_of(step: NextStep) -> list[str]:
     """Return what a step asks for. A screen may reorder the actions of a fix, and mark those for another cause."""
-    return sorted(
-        repr((action.instruction.removeprefix(SEPARATE).lower(), action.commands, action.edits))
-        for action in step.actions
-    )
+    effects = []
+    for action in step.actions:
+        commands = [with_context(command, None) for command in action.commands]  # only a writer adds the context
+        effects.append(repr((action.instruction.removeprefix(SEPARATE).lower(), commands, action.edits)))
+    return sorted(effects)
 
 
 def show(command: str) -> Screen:
