@@ -370,7 +370,7 @@ def test_object_in_removed_api_version_is_rejected(run, verb):
 @pytest.mark.parametrize("verb", VERBS)
 def test_custom_resource_with_built_in_kind_name_is_accepted(run, verb):
     foreign = plain("Job", "train", "batch.volcano.sh/v1alpha1", spec={})
-    assert run(verb, *inputs([foreign, pod("web")])).code == 0
+    assert run(verb, *inputs([foreign, pod("web")]), "--allow-caveat", "kinds-not-evaluated").code == 0
 
 
 SERVICE = plain("Service", "web", spec={"selector": {"app": "web"}})
