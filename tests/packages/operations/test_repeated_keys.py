@@ -20,7 +20,7 @@ def ask(text, live=(), command="gate"):
     Path("apps").mkdir(exist_ok=True)
     Path("apps/web.yaml").write_text(text)
     write_files(cluster=[*NODES, *live])
-    arguments = ("-f", "apps/web.yaml", "-c", "cluster.json", "--no-fixes", "-o", "json")
+    arguments = ("-f", "apps/web.yaml", "-c", "cluster.json", "--allow-caveat", "no-pods", "--no-fixes", "-o", "json")
     return cli.run(command, *arguments, exit_codes=(0, 1, 2))
 
 
