@@ -29,5 +29,5 @@ def test_caveat_shared_by_scenarios_is_printed_once(monkeypatch):
     result = documents([replace(report, scenarios=scenarios)], DocumentContext())
     text = "".join(markdown_pieces(result, DisplayOptions()))
 
-    assert "uncertain: no CSINode in the input" in text
+    assert "Cannot tell whether the gate passes: no CSINode in the input" in text
     assert text.count("no CSINode") == 1
