@@ -36,9 +36,9 @@ def fix(text, proof="passes", risk="safe", helps="web"):
     return FixReport(text=text, proof=proof, risk=risk, helps=[workload(helps)], changes=[])
 
 
-def diagnosed(simulated="no", allowed=None, **fields):
+def diagnosed(simulated="no", **fields):
     answer = Answer(simulated=simulated, **fields)
-    return with_diagnostic(ReportDocument(), SUBJECT, answer, DocumentContext(allowed_caveats=allowed))
+    return with_diagnostic(ReportDocument(), SUBJECT, answer, DocumentContext())
 
 
 def rendered(pieces, diagnostic, **fields):
@@ -75,13 +75,10 @@ def test_first_step_is_for_the_cause_in_the_headline(fixes, first_step):
     assert steps[0].actions[0].instruction == first_step
 
 
-@pytest.mark.parametrize(
-    ("simulated", "allowed", "tone", "offers_flag"),
-    [("yes", None, Tone.MIXED, False), ("yes", (), Tone.MIXED, True), ("no", (), Tone.NO, False)],
-)
-def test_doubt_can_be_accepted_only_if_that_gives_a_yes(simulated, allowed, tone, offers_flag):
+@pytest.mark.parametrize(("simulated", "tone", "offers_flag"), [("yes", Tone.MIXED, True), ("no", Tone.NO, False)])
+def test_doubt_can_be_accepted_only_if_that_gives_a_yes(simulated, tone, offers_flag):
     doubt = Caveat(code="mutation-unknown", message="doubt", weight="unknown")
-    document = diagnosed(simulated, allowed, caveats=[doubt])
+    document = diagnosed(simulated, caveats=[doubt])
     assert (document.verdict.display_tone, bool(document.diagnostic.acceptance)) == (tone, offers_flag)
 
 
