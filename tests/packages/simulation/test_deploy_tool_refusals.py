@@ -34,15 +34,15 @@ MANAGED = {"meta.helm.sh/release-name": "shop"}
 @pytest.fixture
 def findings(ask):
     def run(cluster, chart):
-        codes = caveats(ask(SIMULATE, cluster=cluster, chart=chart)[1])
-        assert codes or ask(SIMULATE)[0] == 0
+        _, report = ask(SIMULATE, cluster=cluster, chart=chart)
+        codes = caveats(report)
+        assert (report["verdict"] == "yes") == (not codes)
         return codes
 
     return run
 
 
 @pytest.mark.parametrize(("policy", "expected"), [("before-hook-creation", []), ("hook-failed", ["object-exists"])])
-@pytest.mark.usefixtures("certain_answers")
 def test_previous_run_of_a_hook_is_in_the_way(findings, policy, expected):
     job = annotated(helm_hook("pre-upgrade", "1"), {POLICY: policy})
     assert findings([*RUNNING, job | COMPLETE], [web(), job]) == expected
@@ -50,7 +50,6 @@ def test_previous_run_of_a_hook_is_in_the_way(findings, policy, expected):
 
 
 @pytest.mark.parametrize(("annotations", "expected"), [(MANAGED, []), ({}, ["object-exists"])])
-@pytest.mark.usefixtures("certain_answers")
 def test_helm_adopts_only_its_own_objects(findings, annotations, expected):
     live = annotated(deployment("api", 0), annotations)
     live["metadata"]["uid"] = "1"
@@ -74,13 +73,11 @@ def test_object_of_another_owner_is_not_deleted_for_an_immutable_field(ask, anno
 @pytest.mark.parametrize(
     ("labels", "volumes", "expected"), [(CHART, VOLUMES, []), ({}, [], []), (CHART, [], ["helm-wait-times-out"])]
 )
-@pytest.mark.usefixtures("certain_answers")
 def test_helm_waits_for_an_unused_pvc(findings, labels, volumes, expected):
     assert findings(WITH_DISK, [labeled(CLAIM, labels), deployment("db", 1, volumes=volumes)]) == expected
 
 
 @pytest.mark.parametrize(("volumes", "expected"), [(VOLUMES, []), ([], ["helm-wait-times-out"])])
-@pytest.mark.usefixtures("certain_answers")
 def test_post_hook_is_too_late_to_bind_a_pvc(findings, volumes, expected):
     chart = [
         labeled(CLAIM, CHART),
@@ -91,7 +88,6 @@ def test_post_hook_is_too_late_to_bind_a_pvc(findings, volumes, expected):
 
 
 @pytest.mark.parametrize(("policy", "expected"), [("hook-succeeded", []), ("before-hook-creation", ["wave-deadlock"])])
-@pytest.mark.usefixtures("certain_answers")
 def test_completed_hook_pod_protects_its_pvc(findings, policy, expected):
     claim = annotated(CLAIM, {"helm.sh/hook": "pre-install", POLICY: "hook-succeeded"})
     job = annotated(helm_hook("pre-install", volumes=VOLUMES), {POLICY: policy})
@@ -99,7 +95,6 @@ def test_completed_hook_pod_protects_its_pvc(findings, policy, expected):
 
 
 @pytest.mark.parametrize(("limit", "expected"), [(1, []), ("25%", ["apply-rejected"])])
-@pytest.mark.usefixtures("certain_answers")
 def test_server_side_apply_keeps_the_defaults_of_a_rolling_update(findings, limit, expected):
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": limit, "maxUnavailable": limit}}
     cluster = with_live(RUNNING, lambda obj, entries: with_spec(annotated(obj, entries), strategy=strategy), MANAGED)
@@ -107,7 +102,6 @@ def test_server_side_apply_keeps_the_defaults_of_a_rolling_update(findings, limi
 
 
 @pytest.mark.parametrize(("old_limit", "expected"), [("2", []), ("1", ["apply-rejected"])])
-@pytest.mark.usefixtures("certain_answers")
 def test_flux_tries_new_objects_against_the_old_quota(findings, old_limit, expected):
     def quota(limit):
         spec = {"hard": {"count/deployments.apps": limit}}
@@ -128,7 +122,6 @@ def test_template_without_labels_is_not_adopted_either(name, expected):
 @pytest.mark.parametrize(
     ("others", "expected"), [([deployment("db", 1, volumes=VOLUMES)], []), ([], ["helm-wait-times-out"])]
 )
-@pytest.mark.usefixtures("certain_answers")
 def test_next_run_of_a_cron_job_is_too_late_to_bind_a_pvc(findings, others, expected):
     spec = {"schedule": "0 3 * * *", "jobTemplate": {"spec": job("1", volumes=VOLUMES)["spec"]}}
     backup = {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "backup"}, "spec": spec}
