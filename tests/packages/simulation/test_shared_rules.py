@@ -28,7 +28,7 @@ def test_pdb_status_in_a_snapshot_blocks_drains_in_every_command(ask, budget, bl
     ask("snapshot convert c.json -o s.json", c=[*RUNNING, budget])
     assert ask("drain a -c s.json")[0] == blocks
     assert ask("gate g.json -c s.json", g=scenario({"drainable": "a"}))[0] == blocks
-    assert ask("plan --shrink -c s.json")[0] == blocks
+    assert ask("plan --shrink --survive none -c s.json")[0] == blocks
     for command in ("simulate", "explain m.json", "capacity m.json"):
         assert ("drain-blocked-by-pdb" in caveats(ask(f"{command} --drain a -c s.json", m=pod("p"))[1])) == blocks
 
