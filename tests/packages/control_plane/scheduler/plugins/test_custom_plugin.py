@@ -165,7 +165,8 @@ def _explained_with(tmp_path, plugin, objects):
 
 def test_eviction_is_suggested_if_a_custom_filter_rejects_due_to_pods(tmp_path):
     report = _explained_with(tmp_path, Alone, [node("a"), pod("q", "a")])
-    assert "Evict default/q from a" in [fix.steps[0].text for fix in report.fixes_for_workload]
+    eviction = "At the cost of a pod that nothing recreates, evict default/q from a"
+    assert eviction in [fix.steps[0].text for fix in report.fixes_for_workload]
 
 
 def test_custom_pre_filter_explains_which_nodes_it_allows(tmp_path):

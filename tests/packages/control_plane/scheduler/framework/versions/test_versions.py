@@ -185,7 +185,7 @@ def test_adding_one_file_adds_a_supported_version(tmp_path: Path) -> None:
     package = Path(kschedctl.__file__).parent
     copied = tmp_path / package.name
     shutil.copytree(package, copied, ignore=shutil.ignore_patterns("__pycache__", "golden"))
-    (copied / "scheduler/framework/versions/v1_39.py").write_text(NEXT)
+    (copied / "control_plane/scheduler/framework/versions/v1_39.py").write_text(NEXT)
     environment = os.environ | {"PYTHONPATH": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1"}
     asked = subprocess.run(
         [sys.executable, "-c", ASK_IT],
