@@ -45,15 +45,17 @@ def victims(report):
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(
-    ("replicas", "verdict", "names"), [(2, "yes", []), (3, "yes", ["ledger"]), (5, "unknown", ["ledger"])]
+    ("replicas", "verdict", "outcome", "names"),
+    [(2, "yes", "Scheduled", []), (3, "yes", "Preempts", ["ledger"]), (5, "no", "Unschedulable", ["ledger"])],
 )
-def test_later_replicas_count(kind, replicas, verdict, names):
+def test_later_replicas_count(kind, replicas, verdict, outcome, names):
     result = cli.ask_json("preempt --no-fixes", CLUSTER, [kiosk(replicas, kind)])
 
     report = result.report
-    assert (result.exit_code, report["verdict"], victims(report)) == (0, verdict, names)
+    assert (result.exit_code, report["verdict"], victims(report)) == (int(verdict == "no"), verdict, names)
     assert (report["replicas"]["wanted"], report["replicas"]["fitting"]) == (replicas, min(replicas, 4))
-    assert (report["outcome"], report["victims"]) == ("Scheduled", [])  # these keys are about the first pod
+    assert (report["outcome"], [victim["name"] for victim in report["victims"]]) == (outcome, names)
+    assert (report["podOutcome"], report["podVictims"]) == ("Scheduled", [] if names else None)
 
 
 @pytest.mark.parametrize("others", [[], [m.deployment("web", 2, m.pod_spec(10))]], ids=["alone", "several"])
@@ -131,7 +133,7 @@ def test_roles_of_one_pod_each_are_scheduled_together(command):
 
 
 @pytest.mark.parametrize("command", ["preempt", "explain"])
-@pytest.mark.parametrize(("replicas", "verdict"), [(2, "yes"), (3, "unknown")])
+@pytest.mark.parametrize(("replicas", "verdict"), [(2, "yes"), (3, "no")])
 def test_members_beyond_the_minimum_of_a_gang_count(command, replicas, verdict):
     policy = {"schedulingPolicy": {"gang": {"minCount": 2}}}
     group = m.manifest("scheduling.k8s.io/v1beta1", "PodGroup", "train", m.NAMESPACE, spec=policy)
@@ -154,5 +156,5 @@ def test_extenders_decide_about_all_replicas(command):
         cli.ask(f"{question} --allow-extenders", CLUSTER, [m.deployment("web", 1, m.pod_spec(1000))])
     from_one_pod = cli.ask_json(question, CLUSTER, release).report
 
-    assert (report["verdict"], report["replicas"]["fitting"]) == ("unknown", 2)
+    assert (report["verdict"], report["replicas"]["fitting"]) == ("no", 2)
     assert (from_one_pod["verdict"], from_one_pod["replicas"]) == ("unknown", None)
