@@ -111,7 +111,7 @@ def test_pod_without_limit_required_by_quota_is_not_created(run, effects):
         ),
         pytest.param(
             {"maxSurge": 1, "maxUnavailable": 1},
-            0,
+            2,
             "a ResourceQuota may delay the last pod of Deployment default/web",
             id="a surge that comes later",
         ),
