@@ -164,14 +164,14 @@ def test_plan_is_uncertain_if_it_needs_a_guess(is_ready, expected):
     ("neighbors", "accepted", "verdict"),
     [
         (growing(is_ready=False), "under-way", "yes"),
-        (growing(is_ready=False), "workload-unfinished", "yes"),
+        (growing(is_ready=False), "workload-unfinished", "unknown"),
         (surging(is_ready=False), "workload-waiting", "unknown"),
         (surging(is_ready=False), "workload-unfinished", "unknown"),
         (job("export", hosts(6), age=1), "under-way", "yes"),
         (job("export", hosts(6), age=1), "workload-waiting", "unknown"),
     ],
 )
-def test_doubt_is_accepted_by_its_id_or_by_the_one_that_it_had(neighbors, accepted, verdict):
+def test_doubt_is_accepted_only_by_its_own_id(neighbors, accepted, verdict):
     assert ask(f"gate --allow-caveat {accepted}", [*WEB, *neighbors], [web(5)])["verdict"] == verdict
 
 
