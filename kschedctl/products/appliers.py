@@ -108,7 +108,7 @@ KUBECTL: Final = Applier(
 )
 KUBECTL_REPLACE: Final = Applier(
     name="kubectl replace",
-    source="kubernetes/kubectl: pkg/cmd/replace/replace.go",
+    source="kubernetes/kubectl v0.34.3: pkg/cmd/replace/replace.go",
     manager="kubectl-replace",
     is_server_side=False,
     replaces=True,
