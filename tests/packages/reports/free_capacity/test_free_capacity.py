@@ -235,6 +235,7 @@ def test_quiet_reports_omit_per_node_capacity(kind, monkeypatch):
     values = {name: [] for name in made.__struct_fields__} | {
         "rooms": [node_capacity("a")],
         "preemption": None,
+        "running": None,
     }
     report = made(**{name: value for name, value in values.items() if name in made.__struct_fields__})
     assert report.brief().rooms == []
