@@ -3,10 +3,10 @@
     from kschedctl import Cluster, ExplainQuestion, explain_selection
 
     cluster = Cluster.load("prod.json.gz")
-    answer = explain_selection(cluster, ExplainQuestion(references=["deploy/web"], namespace="shop"))
-    print(answer.verdict)
-    for report in answer.reports:
-        print(report.pod.full_name, report.outcome)
+    result = explain_selection(cluster, ExplainQuestion(references=["web-7"], namespace="shop"))
+    print(result.verdict)
+    for answer in result.reports:
+        print(answer.pod.full_name, answer.outcome)
 
 Each report is a `kschedctl.reports.explain.model.Explanation`, the model that `-o json` prints.
 """

@@ -10,7 +10,9 @@ from commands.mcp_results import tool_result
 from kschedctl.observer import SILENT
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import karpenter
+from tests.support.cases import patched
 from tests.support.input_files import write_list
 from tests.support.placed_workloads import placed
 
@@ -196,3 +198,22 @@ def test_every_interface_has_the_verdict_of_the_command(state):
     assert any(report.verdict == "no" for report in api.explain_stuck(cluster)) == (verdict == "no")
     is_short = state == "pending-pods-fit-only-alone"
     assert any(report.verdict == "no" for report in api.explain_pending(cluster)) == is_short
+
+
+@pytest.mark.parametrize(("has_class", "verdict"), [(True, "yes"), (False, "no")])
+def test_complete_workload_fails_if_a_replacement_gets_no_ephemeral_volume(has_class, verdict):
+    storage_class = m.storage_class()
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    claim["storageClassName"] = storage_class["metadata"]["name"]
+    volume = {"name": "scratch", "ephemeral": {"volumeClaimTemplate": {"spec": claim}}}
+    *workload, pod = placed(["a1"], m.pod_spec(3000, volumes=[volume]))
+    owner = {"apiVersion": "v1", "kind": "Pod", "name": "web-1-0", "uid": "u", "controller": True}
+    metadata = {"ownerReferences": [owner], "annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
+    bound = patched(s.pvc("web-1-0-scratch", volumeName="disk"), metadata=metadata, status={"phase": "Bound"})
+    disk = patched(m.zonal_volume(bound, "a"), metadata={"name": "disk"})
+    cluster = [NODES[0], *workload, patched(pod, metadata={"uid": "u"}), bound, disk]
+    cluster += [storage_class] if has_class else []
+
+    command = f"explain deploy/web -n {m.NAMESPACE} --no-fixes --allow-caveat kind-absent"
+
+    assert cli.ask_json(command, cluster, exit_codes=cli.ANY_VERDICT).report["verdict"] == verdict

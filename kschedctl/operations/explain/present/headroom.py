@@ -63,6 +63,8 @@ def try_replacements(report: Explanation, request: PodEvaluationRequest) -> Repl
         return Replacements()
     if _has_outdated_replicas(workload, running) and not _lacks_only_room(report):
         return Replacements()
+    if _lacks_new_claims(report, pods[0]):
+        return Replacements()
     try:
         return _recreate(cluster, key, running)
     except UnrecordedCallError:
@@ -97,6 +99,20 @@ def _lacks_only_room(report: Explanation) -> bool:
     """Return whether a new pod would fit on a node if that had fewer pods."""
     is_full = bool(report.room) and all(room.verdict in ("Full", "Fragmented") for room in report.room)
     return is_full and bool(eligible_nodes(report.reasons)) and not report.cluster.blockers
+
+
+def _lacks_new_claims(report: Explanation, pod: Pod) -> bool:
+    """Return whether no node can give a new pod the claims that each pod gets for itself.
+
+    `_recreate` cannot show that, since there a pod keeps the claims that it has.
+    """
+    has_own_volume = any(volume.ephemeral for volume in pod.spec.volumes)
+    has_own_devices = any(claim.resource_claim_template_name for claim in pod.spec.resource_claims)
+    unbindable = {node for reason in report.reasons if reason.plugin == "VolumeBinding" for node in reason.nodes}
+    if has_own_volume and unbindable and unbindable.issuperset(node.name for node in report.nodes):
+        return True
+    # Devices that are in use stop a pod only at the filters. A missing DeviceClass stops it before.
+    return has_own_devices and not any(node.examined for node in report.nodes)
 
 
 def _has_outdated_replicas(workload: Workload, pods: list[Pod]) -> bool:
