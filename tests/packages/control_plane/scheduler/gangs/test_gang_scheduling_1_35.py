@@ -73,7 +73,8 @@ def test_running_members_count_toward_min_count(schedule_gang):
 
 def test_basic_policy_schedules_pods_individually(schedule_gang):
     code, result = schedule_gang("p", "q", cpu=3, policy="basic: {}")
-    assert (code, result["p"]["group"], result["p"]["selectedNode"]) == (0, None, "a")
+    assert (result["p"]["group"], result["p"]["selectedNode"]) == (None, "a")
+    assert code == 1  # only one of the two fits
 
 
 def test_workload_ref_is_ignored_with_caveat_in_1_37(run, tmp_path):
