@@ -112,7 +112,7 @@ def _unknown(
         return replace(headline, tone=Tone.MIXED), diagnostic
     first, *others = _statements(doubts)
     # A fix for what is merely missing from the input would change a cluster that may be healthy.
-    fix_steps = [] if doubts[0].is_unevaluated else _fix_steps(answer)
+    fix_steps = [] if doubts[0].is_unevaluated else _fix_steps_despite_doubt(subject, answer)
     diagnostic = Diagnostic(
         evidence=first.evidence,
         steps=[*fix_steps, *_untested_steps(doubts[0], first, answer)] or subject.steps,
@@ -183,6 +183,14 @@ def _steps_of_yes(subject: ScreenSubject, answer: Answer) -> Sequence[NextStep]:
     from kschedctl.reports.diagnostic.failure import overview_diagnostic  # most passes are no overview
 
     return overview_diagnostic(subject, subject.overview, answer).steps
+
+
+def _fix_steps_despite_doubt(subject: ScreenSubject, answer: Answer) -> Sequence[NextStep]:
+    """Return the steps of the fixes. Those of an overview keep their order, and say what they are tested for."""
+    serves_one_row = subject.overview is not None and subject.overview.step_for is not None
+    if answer.fixes and answer.simulated == "yes" and serves_one_row:
+        return _steps_of_yes(subject, answer)
+    return _fix_steps(answer)
 
 
 def _untested_steps(caveat: Caveat, statement: Statement, answer: Answer) -> list[NextStep]:

@@ -60,7 +60,8 @@ def overview(answer, rows=2):
 def test_parts_have_one_order(writer, answer):
     text = WRITERS[writer](overview(answer))
 
-    parts = ["The total", "is full", "A sentence.", "Next step (tested for pool data)", "For another:"]
+    opening = ["Cannot tell", "is full", "The total"] if answer.caveats else ["The total", "is full"]
+    parts = [*opening, "A sentence.", "Next step (tested for pool data)", "For another:"]
     assert sorted(parts, key=text.index) == parts
 
 
