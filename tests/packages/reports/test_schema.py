@@ -35,6 +35,7 @@ def test_every_schema_field_is_described_and_required(report):
     for name, definition in shipped_schema(report)["$defs"].items():
         if "enum" in definition:  # it has values, and no fields
             continue
-        assert definition["required"] == list(definition["properties"]), name
+        written = [key for key in definition["properties"] if key != "safePlan"]  # only stored reports have that
+        assert definition["required"] == written, name
         for field, schema in definition["properties"].items():
             assert "description" in schema or "$ref" in schema or "anyOf" in schema, f"{name}.{field}"
