@@ -134,10 +134,10 @@ def test_prune_options_are_read_from_the_live_object(ask, mark, entries, expecte
     assert ask(GATE, cluster=with_live(OLD, mark, entries), chart=[web()], base=[deployment("old", 3)])[0] == expected
 
 
-@pytest.mark.usefixtures("certain_answers")
 def test_pruning_that_needs_a_confirmation_is_unknown(ask):
     cluster = with_live(OLD, annotated, {OPTIONS: "Prune=confirm"})
     report = ask(GATE, cluster=cluster, chart=[web()], base=[deployment("old", 3)])[1]
+    assert report["verdict"] == "unknown"
     assert [finding["code"] for finding in report["findings"]] == ["prune-unconfirmed"]
 
 
