@@ -24,6 +24,7 @@ from kschedctl.control_plane.scheduler.volumes.multi_attach import (
 from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler
 from kschedctl.control_plane.workloads import WorkloadKey, replica_count
 from kschedctl.control_plane.workloads.replacement_pods import is_replaced_after_termination
+from kschedctl.diagnosis.findings.checks.kinds import KIND_MISSING
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Prominence, Weight, blocker_if
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import (
@@ -42,7 +43,7 @@ from kschedctl.objects.patches.json_patch import add_op, to_document
 from kschedctl.objects.reporting.loss import ChangeLoss, LossKind, loss_clauses, safeguard, worst_first
 from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.reporting.report_object import Setting
-from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
+from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.modes import FailMode
@@ -153,6 +154,8 @@ def erased_volumes(scenario: CheckedScenario) -> Iterator[Finding]:
             evidence=map(as_sentence, [erased[0].evidence, *clauses[1:]]),
             next_step=f"{safeguard(losses)}. To delete the data, pass --allow-caveat {VOLUME_DELETED.id}",
         )
+        if losses[0].kind is not LossKind.DATA and PersistentVolume in scenario.cluster.gaps:
+            yield KIND_MISSING.finding("persistentvolumes could not be read, so their reclaim policies are unknown")
 
 
 def _claim_key(loss: ChangeLoss) -> WorkloadKey:
