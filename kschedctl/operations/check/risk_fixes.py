@@ -39,6 +39,7 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.contest import Contest
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scenarios.baseline import by_workload
@@ -62,15 +63,15 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk], max_cycles:
     if kind is DisruptionKind.ZONE_LOSS and cause.code == CauseCode.VOLUME_TOPOLOGY:
         return []  # only giving up the data would help
     cluster = risks.cluster
-    keys = {risk.workload for risk in group}
-    if shortage := group[0].derived_from:  # its workload is safe only once those pods have room
-        keys.update(shortage.workloads)
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
-    simulations = GroupSimulations(risks.settled, keys, is_shortage=group[0].lacks_spare_nodes)
     worst = group[0].impacts[0].disruption
-    main = simulations.of(replace(worst, targets=()) if kind is DisruptionKind.POD_DELETION else worst)
+    if kind is DisruptionKind.POD_DELETION:
+        worst = replace(worst, targets=())
+    first = worst.after_changes(cluster.session, prepared.scheduling, SimulationSpec())
+    keys = _workloads_to_help(group, first)
+    simulations = GroupSimulations(risks.settled, keys, is_shortage=group[0].lacks_spare_nodes)
+    main = simulations.of(worst)
 
-    first = main.question.run(cluster.session, prepared.scheduling, SimulationSpec())
     review = _GroupReview(risks, group, keys, simulations, main, first, prepared.scheduling)
     pods = by_workload(pod for pod in first.unscheduled if pod.workload in keys)
     Diagnoser(cluster, {}).inspect(first, [replicas[0] for replicas in pods.values()])
@@ -87,6 +88,20 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk], max_cycles:
     trials = Trials(replace(question, find_failures_cycles=find_failures_cycles), len(first.tasks), first)
     trials.allow(max_cycles)
     return fixes_from_trials(trials) if find_failures_cycles <= MAX_CYCLES and trials.runs_left >= MIN_RUNS else []
+
+
+def _workloads_to_help(group: Sequence[FoundRisk], first: SimulationResult) -> set[WorkloadKey]:
+    """Return the workloads of a group, and the other victims of its shortages, even those that were not selected.
+
+    Timing picks the victims, so none is safe until all have room. Nodes for only the group's own pods would move the
+    shortage to another order of events, once for each node that is missing.
+    """
+    keys = {risk.workload for risk in group}
+    shortages = {impact.shortage for risk in group for impact in risk.impacts if impact.shortage}
+    if group[0].lacks_spare_nodes:
+        in_first = {stake.shortage for stake in Contest(first).stakes.values()}
+        shortages |= {shortage for shortage in in_first if not keys.isdisjoint(shortage.exposed)}
+    return keys.union(*(shortage.workloads for shortage in shortages))
 
 
 class _GroupReview(Struct, frozen=True):

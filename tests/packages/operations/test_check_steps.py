@@ -42,6 +42,24 @@ def test_one_step_adds_the_nodes_for_all_pools(zones, in_tmp_path):
     assert "node-loss" not in {shortage["event"] for shortage in after["shortages"]}
 
 
+@pytest.mark.parametrize("web_nodes", [9, 24])
+def test_step_for_one_namespace_removes_every_shortage_that_can_hit_it(web_nodes, in_tmp_path):
+    objects = []
+    for pool, count in {"data": 6, "web": web_nodes}.items():
+        hosts = {f"{pool}-{index}": "abc"[index % 3] for index in range(count)}
+        objects += [labeled(m.node(name, zone), {POOL_LABEL: pool}) for name, zone in hosts.items()]
+        objects += app(pool, *[*hosts] * 3, cpu=950, pod={"nodeSelector": {POOL_LABEL: pool}})
+    blog = running(m.deployment("blog", 3, m.pod_spec(200), namespace="blog"), "web-0", "web-1", "web-2")
+    write("cluster.json", *objects, *blog)
+    command = ["check", "-n", "blog", "-c", "cluster.json", "--jobs", "1", "-o", "json"]
+
+    before = cli.run(*command, "--save-fix", "fix.yaml").report
+    after = cli.run(*command, "--no-fixes", "--changes", "fix.yaml").report
+
+    assert [risk["event"] for risk in before["risks"] if not risk["expected"]] == ["zone-loss"]
+    assert [risk for risk in after["risks"] if not risk["expected"]] == []
+
+
 def test_shared_shortage_without_a_tested_fix_leads_to_a_plan(in_tmp_path):
     write("cluster.json", *full_pools("aaa"))
 
