@@ -1,4 +1,4 @@
-"""Small random clusters that are nearly full, with Cluster Autoscaler, zonal volumes and pending pods."""
+"""Small random clusters that are nearly full."""
 
 import random
 
@@ -23,6 +23,7 @@ def by_zone(kind, name):
 
 
 def tight_cluster(seed):
+    """Return one with Cluster Autoscaler, zonal volumes and pending pods."""
     rng = random.Random(seed)
     objects = [
         m.storage_class(),
@@ -53,4 +54,24 @@ def tight_cluster(seed):
         objects += running(workload, *hosts, zones=ZONES)
     for name, (cpu, fields) in list(PENDING.items())[: rng.choice([3, 3, 4])]:
         objects += app(name, "", cpu=cpu, pod=fields)
+    return objects
+
+
+def separate_pools(seed):
+    """Return one with three pools. At times a workload can use two of them, or can preempt a pool's agent."""
+    rng = random.Random(seed)
+    pools = ["web", "batch", "data"]
+    objects = [m.priority_class("high", 10)]
+    for pool, neighbor in zip(pools, [*pools[1:], pools[0]], strict=True):
+        zones = {f"{pool}-{zone}": zone for zone in "abc"}
+        objects += [labeled(m.node(name, zone), {"pool": pool}) for name, zone in zones.items()]
+        agent = m.workload("DaemonSet", f"{pool}-agent", m.pod_spec(700, nodeSelector={"pool": pool}))
+        objects += running(agent, *zones, zones=zones)
+        for index in range(2):
+            usable = [pool, neighbor] if rng.random() < 0.15 else [pool]
+            term = {"matchExpressions": [{"key": "pool", "operator": "In", "values": usable}]}
+            rules = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+            priority = {"priorityClassName": "high", "priority": 10} if rng.random() < 0.2 else {}
+            fields = {"affinity": {"nodeAffinity": rules}, **priority}
+            objects += app(f"{pool}-app{index}", *zones, cpu=rng.choice([700, 1100, 1500]), pod=fields)
     return objects

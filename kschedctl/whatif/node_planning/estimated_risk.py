@@ -86,6 +86,7 @@ class RiskEstimator:
         self._loses_nodes = bool(tolerance.nodes)
         self._gives_way = np.array([is_placeholder(pod.pod.spec) for pod in model.pods], bool)
         self._accepted = {unit: self._accepted_counts(tolerance, unit) for unit in FailureUnit}
+        self._followed = {unit: model.with_rivals(np.isfinite(counts)) for unit, counts in self._accepted.items()}
         self._lost_zones = np.flatnonzero(model.zones != "").tolist() if tolerance.zones else []
         # As in `RestartCheck`, a node that an autoscaler would add for a rollout counts.
         workloads = () if today.session.has_autoscaler else map(today.api_state.ownership.workload, model.workloads)
@@ -154,11 +155,15 @@ class RiskEstimator:
         yield DisruptionKind.ROLLOUT, after, is_stuck, None
 
     def _new_losses(self, today: Packing, after: Packing, is_lost: Mask, unit: FailureUnit) -> tuple[Packing, Mask]:
-        """Return the result of a loss, and the pods that it fails only with the plan."""
-        result = after.after_loss(is_lost)
+        """Return the result of a loss, and the pods that it fails only with the plan.
+
+        Often only a small pool has a zone to spare. The pods of the other pools then need not be moved.
+        """
+        followed = self._followed[unit]
+        result = after.after_loss(is_lost, followed)
         is_pending = self._unaccepted(result, unit)
         if is_pending.any():  # What fails without the plan too is an old risk, or an error of the model.
-            is_pending &= ~self._unaccepted(today.after_loss(is_lost), unit)
+            is_pending &= ~self._unaccepted(today.after_loss(is_lost, followed), unit)
         return result, is_pending
 
     def _suspects(self, packing: Packing) -> Ints:

@@ -120,6 +120,16 @@ class PackingModel:
         keys = np.vstack([self.request[:, pods], self.spreading[:, pods], self.node_demands[pods]]).T
         return list(group_pairs(zip(map(np.ndarray.tobytes, keys), pods.tolist(), strict=True)).values())
 
+    def with_rivals(self, pods: Mask) -> Mask:
+        """Return some pods and all that can alter where they go, directly or through others, bool (P,)."""
+        while True:
+            nodes = self.usable[np.unique(self.node_demands[pods])].any(axis=0)
+            shares_nodes = self.usable[:, nodes].any(axis=1)[self.node_demands]
+            more: Mask = shares_nodes | np.isin(self.workload, self.workload[pods])
+            if np.array_equal(more, pods):
+                return pods
+            pods = more
+
     def useful_node_count(self) -> int:
         """Count the nodes that have a pod, or that could take one."""
         is_useful = np.isin(np.arange(len(self.names)), self.host)
@@ -168,12 +178,12 @@ class Packing:
         after._schedule(orders, pods, self._drain_turn[orders, self.host[orders, pods]])
         return after
 
-    def after_loss(self, is_lost: Mask) -> Packing:
-        """Lose some nodes at once, bool (S, N)."""
+    def after_loss(self, is_lost: Mask, is_followed: Mask | bool = True) -> Packing:
+        """Lose some nodes at once, bool (S, N). Only the pods that are followed leave them, bool (P,)."""
         after = self._copy()
         after.is_open &= ~is_lost
         is_on_lost_node = np.array(list(map(np.take, is_lost, self.host)))  # faster than `take_along_axis`
-        orders, pods = true_cells(is_on_lost_node & (self.host != NO_NODE))
+        orders, pods = true_cells(is_on_lost_node & is_followed & (self.host != NO_NODE))
         after.host[orders, pods] = NO_NODE
         after._schedule(orders, pods, np.zeros_like(pods))
         return after

@@ -23,6 +23,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.cuts import Cut, OrderBudget
 from kschedctl.whatif.disruption.inert_pods import inert_pods
 from kschedctl.whatif.disruption.lessons import Lessons
+from kschedctl.whatif.node_planning.present_safety import zone_loss_counts_on
 from kschedctl.whatif.orders import can_repeat, numbered_order
 from kschedctl.whatif.reach import reached_nodes
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
@@ -101,15 +102,21 @@ class PlanOrders:
         return frozenset(pod.workload for pod in self._first.tasks if pod.was_pending and pod.key not in inert)
 
     @cached_property
+    def _reached(self) -> set[str]:
+        return reached_nodes(self._restarts.before, self._first.simulator, nodes=self._nodes)
+
+    @cached_property
     def _unreached(self) -> frozenset[str]:
-        reached = reached_nodes(self._restarts.before, self._first.simulator, nodes=self._nodes)
-        return frozenset(node.name for node in self._first.api_state.nodes) - reached
+        return frozenset(node.name for node in self._first.api_state.nodes) - self._reached
 
     def fatal_failure(self, survival: FailureTolerance, moved: Simulator, order: EventOrder) -> FatalFailure | None:
         """Return a required loss that the cluster does not survive after the drains of one order."""
         if not survival.is_required:
             return None
-        survival = replace(survival, unreached=self._unreached) if order in self.all else survival
+        if order in self.all:
+            survival = replace(survival, unreached=self._unreached)
+            if survival.short_of_zones and not zone_loss_counts_on(self._reached, survival, moved):
+                survival = replace(survival, zones=0)
         return next(fatal_failures(moved, survival, lessons=self._lessons), None)
 
     def broken_restart(self, moved: Simulator, order: EventOrder) -> BrokenRestart | None:

@@ -7,6 +7,7 @@ what works today. A workload may lose as many pods as it already does, and no mo
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable, Sequence
+from math import inf
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -83,6 +84,21 @@ def protects_pods(
         tolerance.accepted.get((unit, key), -1) < len(today.api_state.descendant_pods(key))
         for key in workloads_on(today, nodes) - tolerance.ignored_in(unit)
     )
+
+
+def zone_loss_counts_on(nodes: Collection[str], tolerance: FailureTolerance, settled: Simulator) -> bool:
+    """Return whether a zone loss can leave a pod of some nodes pending that counts. They must include all rivals.
+
+    A DaemonSet pod belongs to no pool's workloads, so it counts wherever it can be preempted.
+    """
+    if not workloads_on(settled, nodes) <= tolerance.short_of_zones:
+        return True
+    settled.sync()
+    cluster = settled.session.cluster
+    rows = (row for name, row in cluster.nodes.row_of.items() if name in nodes)
+    records = [cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row]]
+    highest = max((record.priority for record in records if is_recreated(record.pod)), default=-inf)
+    return any(is_daemon_set_pod(record.pod) and record.priority < highest for record in records)
 
 
 def accepting_present_losses(

@@ -12,9 +12,11 @@ from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.node_planning import consolidation_bound
 from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_bound, movable_pods
 from kschedctl.whatif.node_planning.node_fit import pods_per_node, request_matrix, usable_nodes, usable_nodes_by_kind
-from kschedctl.whatif.node_planning.packing_model import true_cells
+from kschedctl.whatif.node_planning.packing_model import Packing, PackingModel, true_cells
 from kschedctl.whatif.node_planning.plan_orders import PlanOrders
+from kschedctl.whatif.node_planning.present_safety import workloads_on, zone_loss_counts_on
 from kschedctl.whatif.orders import options_for_order
+from kschedctl.whatif.reach import NodeGroups
 from kschedctl.whatif.risks import contest
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.loss_judge import fatal_failures
@@ -24,7 +26,7 @@ from tests.support import constrained_clusters, crowded_clusters
 from tests.support.builders import session
 from tests.support.cases import parsed
 from tests.support.check_clusters import app
-from tests.support.tight_clusters import PENDING, TOLERATES, ZONES, tight_cluster
+from tests.support.tight_clusters import PENDING, TOLERATES, ZONES, separate_pools, tight_cluster
 
 GENERATORS = {
     "volumes and quotas": lambda rng: crowded_clusters.settled(crowded_clusters.random_cluster(rng)[1]),
@@ -115,6 +117,38 @@ def test_other_orders_of_a_plan_are_the_same_without_inert_pods(seed):
         )
         assert len(full.tasks) - len(short.tasks) == 3
         assert consequences(short, today.simulator) == consequences(full, today.simulator)
+
+
+def test_pods_that_are_followed_with_their_rivals_move_as_among_all_pods(sample_size):
+    left_out = 0
+    for seed in range(sample_size(60, at_least=12)):
+        rng = np.random.default_rng(seed)
+        model = PackingModel(settled(separate_pools(seed)).simulator)
+        followed = model.with_rivals(np.arange(len(model.pods)) == rng.integers(len(model.pods)))
+        before = Packing(model, 4)
+        is_lost = rng.random(before.is_open.shape) < 0.4
+
+        short, full = before.after_loss(is_lost, followed), before.after_loss(is_lost)
+
+        assert np.array_equal(short.host[:, followed], full.host[:, followed]), seed
+        left_out += np.count_nonzero(~followed)
+    assert left_out
+
+
+def test_zone_loss_that_does_not_count_on_a_pool_leaves_only_pods_of_others_pending(sample_size):
+    answers = set()
+    for seed in range(sample_size(100, at_least=40)):
+        today = settled(separate_pools(seed)).simulator
+        pool = [name for name in today.session.cluster.nodes.names if name.startswith("web")]
+        tolerance = FailureTolerance(zones=1, short_of_zones=frozenset(workloads_on(today, pool)))
+        reached = NodeGroups(today).reached_from(pool)
+
+        counts = zone_loss_counts_on(reached, tolerance, today)
+
+        pending = {pod.workload for failure in fatal_failures(today, tolerance) for pod in failure.pending}
+        is_hit = not pending.isdisjoint(map(today.api_state.workload_of, today.api_state.pods_on(reached)))
+        answers.add((counts, is_hit))
+    assert answers == {(False, False), (True, False), (True, True)}
 
 
 def test_node_has_a_slot_if_a_pod_fits_once():
