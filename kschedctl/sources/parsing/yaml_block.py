@@ -38,6 +38,9 @@ _UNICODE_MARKS: Final = "\x85\u2028\u2029\ufeff"
 _MAX_KEY_LENGTH: Final = 1_000  # libyaml rejects keys of over 1,024 characters
 _MAX_CACHED_LINES: Final = 1 << 13
 _MAX_LINE_DEPTH: Final = MAX_DEPTH // 2
+_LARGE_ITEM_LENGTH: Final = 1 << 16
+_MIN_MEAN_LINE_LENGTH: Final = 8
+"""A line costs about 70 bytes however short it is. Only blank lines and comments make a large item's this short."""
 
 _NESTED: Final = object()
 """The value of a key whose mapping or list starts on the next line."""
@@ -184,7 +187,14 @@ class BlockReader:
 
 
 def split_lines(yaml_text: str) -> list[str]:
-    """Return the lines of an item, or raise `UnsupportedYaml` unless each ends with an ordinary line break."""
+    """Return the lines of an item.
+
+    Raises:
+        UnsupportedYaml: A line does not end with an ordinary line break, or the lines would take far more memory
+            than the text.
+    """
+    if len(yaml_text) > _LARGE_ITEM_LENGTH and len(yaml_text) < _MIN_MEAN_LINE_LENGTH * yaml_text.count("\n"):
+        raise UnsupportedYaml
     if "\r" in yaml_text:
         yaml_text = yaml_text.replace("\r\n", "\n")
     lines = yaml_text.split("\n")

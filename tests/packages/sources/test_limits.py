@@ -52,6 +52,17 @@ def test_whitespace_and_comments_use_bounded_memory(text):
     assert peak_of(text) < 12 * len(text)
 
 
+@pytest.mark.parametrize("padding", ["\n", "#\n", "  \r\n"], ids=["blank lines", "comments", "spaces"])
+@pytest.mark.parametrize("is_in_list", [False, True], ids=["object", "item of a List"])
+def test_short_lines_after_an_object_use_bounded_memory(padding, is_in_list):
+    item = POD.replace("\n", "\n  ").removesuffix("  ")
+    start = f"apiVersion: v1\nkind: List\nitems:\n- {item}" if is_in_list else POD
+    text = (start + padding * 100_000).encode()
+
+    assert loaded(text).objects == loaded(start.encode()).objects
+    assert peak_of(text) < 12 * len(text)
+
+
 def test_a_gzip_bomb_is_refused(monkeypatch, tmp_path):
     monkeypatch.setattr(content, "SMALL_UNPACKED_BYTES", MEGABYTE)
     bomb = tmp_path / "bomb.yaml"
