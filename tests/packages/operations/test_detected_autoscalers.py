@@ -52,6 +52,26 @@ def test_autoscaler_that_is_down_adds_no_node(command, release):
     assert verdict(command, [*full_cluster(), *app("karpenter", pod=controller)], release) == "no"
 
 
+@pytest.mark.parametrize(
+    ("command", "lacks_flag"),
+    [
+        ("simulate", False),
+        ("gate", False),
+        ("explain --autoscale", False),
+        ("explain", True),
+        ("simulate --no-autoscale", True),
+    ],
+)
+def test_step_for_unknown_instance_types_names_autoscale_only_if_new_nodes_do_not_count(command, lacks_flag):
+    def with_any_type(members, spare):
+        return [patched(pool, spec={"template": {"spec": {"requirements": []}}}) for pool in karpenter(members, spare)]
+
+    (blocked,) = Case(command, full_cluster(with_any_type, spare=None), [web(1, 12_000)]).report()["blocked"]
+
+    assert "--instance-types" in blocked["cause"]["nextStep"]
+    assert ("--autoscale" in blocked["cause"]["nextStep"]) == lacks_flag
+
+
 @pytest.mark.parametrize(("command", "release"), QUESTIONS.items(), ids=QUESTIONS)
 def test_cluster_without_an_autoscaler_gets_no_doubt_about_one(command, release):
     report = Case(command, full_cluster(None), release).report()

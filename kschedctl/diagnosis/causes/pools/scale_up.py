@@ -238,11 +238,12 @@ def _larger_types(facts: PodFacts) -> Iterator[Remark]:
         return
     if _fits_emptied_node(facts) or facts.loaded.find(Pod, facts.pod.name, facts.pod.namespace):
         return
+    hint = "Pass your cloud's list of instance types with --instance-types"
     yield Remark(
         "UnknownTypes",
         f"Karpenter may launch a larger node in NodePool {pools[0]}, "
         "but the input shows only the instance types that are in use",
-        "Pass your cloud's list of instance types with --instance-types, together with --autoscale",
+        hint if facts.session.autoscaling.enabled else f"{hint}, together with --autoscale",
     )
 
 
