@@ -380,7 +380,8 @@ class SchedulerOptions(Struct, frozen=True):
             "--autoscale/--no-autoscale",
             rich_help_panel=_AUTOSCALER_HEADING,
             help="Whether to count the nodes that an autoscaler would add. By default, gate, simulate and drain "
-            "count those of Karpenter or Cluster Autoscaler, but not in the losses of --survive.",
+            "count those of Karpenter or Cluster Autoscaler, but not in the losses of --survive. The check command "
+            "always counts them.",
         ),
     ] = None
     instance_types: Annotated[
