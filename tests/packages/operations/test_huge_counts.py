@@ -236,7 +236,7 @@ def test_huge_capacity_target_reports_shortfall(run, target):
 )
 def test_capacity_of_huge_node_is_capped_at_150000_pods(run, options, sets):
     Path("cluster.json").write_text(json.dumps(node("n1", pods="8Ei", cpu="9e15", memory="8Ei")))
-    result = run_bounded(run, "capacity", "pod.json", *options, "-c", "cluster.json")
+    result = run_bounded(run, "capacity", "pod.json", *options, "-c", "cluster.json", "--allow-caveat", "no-pods")
     assert result.code == 0
     assert f"At least {sets} more" in result.out
 
