@@ -10,6 +10,7 @@ import pytest
 
 from tests.support.builders import node, pod
 from tests.support.input_files import write_list
+from tests.support.report_json import read_report
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -133,12 +134,14 @@ def results(run, files):
         Path(f"{kind.lower()}.json").write_text(json.dumps(document))
     for command in COMMANDS:
         result = run(*command.split(), "-c", "cluster.json", "-o", "json")
-        assert result.code in (0, 1), f"{command}: {result.err or result.out}"
-        yield (
-            command,
-            result.code,
-            json.loads(GENERATED_NAME.sub("web-x", result.out), object_hook=without_varying_keys),
-        )
+        assert result.out, f"{command}: {result.err}"
+        # Two causes share a reference only if their paths have the same indexes, which added volumes shift.
+        whole = json.dumps(read_report(result.out))
+        report = json.loads(GENERATED_NAME.sub("web-x", whole), object_hook=without_varying_keys)
+        # An error exits with 2 as well, so only an uncertain report may.
+        assert result.code in (0, 1) or report.get("verdict") == "unknown", f"{command}: {result.err}"
+        assert "error:" not in result.err
+        yield command, result.code, report
 
 
 def without_varying_keys(fields):
