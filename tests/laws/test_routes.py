@@ -16,6 +16,7 @@ from tests.support.check_clusters import app, running
 
 _NOT_YET = "the cause arose after the release, so the earlier snapshot cannot show it"
 _BY_CHANCE = "the zone of a new volume is still open, so the gate has a doubt with the same step, and no cause"
+_NO_DRAIN_ASKED = "no pod is pending and no drain is simulated, so only `explain` notes the PDB on a cordoned node"
 EXCEPTIONS = {
     "agent-rollout-on-full-node": {"gate": "a gate forbids preemption, so the PriorityClass is its alternative"},
     "both-replicas-in-the-lost-zone": {"gate": _NOT_YET},
@@ -25,12 +26,14 @@ EXCEPTIONS = {
     "disk-made-in-another-zone": {"gate": _BY_CHANCE},
     "gpu-group-stays-at-zero": {"gate": "Cluster Autoscaler has yet to record that it declines"},
     "gpu-node-never-initializes": {"gate": _NOT_YET},
+    "operator-budget-on-one-instance": {"simulate": _NO_DRAIN_ASKED},
     "scale-down-kills-a-job": {
         "simulate": "no pod is left to schedule, so the failed Job is a warning with the same step",
         "gate": _NOT_YET,
     },
     "scheduler-is-down": {"check": "it states the same blocker for the cluster, not for a workload", "gate": _NOT_YET},
     "selected-pool-is-full": {"gate": "the same shortage first hits the release's own workload"},
+    "test-jobs-outlast-the-upgrade": {"simulate": _NO_DRAIN_ASKED},
     "undeclared-startup-taint": {
         "check": "it counts the node that Karpenter launches, and gives the same cause and step for a lost zone",
         "simulate": "the tainted node is still starting, and the pod runs once it is ready",
