@@ -41,10 +41,11 @@ WEB = app("web", list(ZONES), 1500)
 """Two of these pods fill a node, so that six nodes are the minimum, and nine survive the loss of a zone."""
 
 
-def mixed(seed):
+def mixed(seed, replicas=(6, 11)):
     rng = random.Random(seed)
     sizes = {"large": 1500, "medium": 700, "small": 400, "tiny": 200}
-    return [obj for name, cpu in sizes.items() for obj in app(name, rng.sample(list(ZONES), rng.randint(6, 11)), cpu)]
+    hosts = {name: rng.sample(list(ZONES), rng.randint(*replicas)) for name in sizes}
+    return [obj for name, cpu in sizes.items() for obj in app(name, hosts[name], cpu)]
 
 
 def safe_plan(command, objects=WEB, options=""):
@@ -96,15 +97,19 @@ def test_rule_that_the_model_ignores_still_sizes_the_plan(command):
 
 @pytest.mark.campaign
 @pytest.mark.parametrize("seed", range(4))
-def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp_path, monkeypatch):
-    cluster = loaded(tmp_path, mixed(seed))
+@pytest.mark.parametrize("is_tight", [True, False])
+def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(is_tight, seed, tmp_path, monkeypatch):
+    """Most tight clusters need all their nodes for a zone loss, so the others supply the plans to verify."""
+    cluster = loaded(tmp_path, mixed(seed) if is_tight else mixed(seed, replicas=(4, 8)))
     monkeypatch.delattr(RemovalSearch, "nodes")
     whole = consolidate(cluster, ConsolidationQuestion())
     shown = consolidate(cluster, ConsolidationQuestion(allows_estimates=True))
     assert (shown.nodes, shown.safety) == (whole.nodes, whole.safety)
     removed = [node.name for node in shown.nodes]
     assert sorted([*removed, *(name for group in shown.stays for name in group.nodes)]) == sorted(ZONES)
-    assert list(failures(cluster.session, [], removed)) == []
+    assert removed or is_tight
+    if removed:  # otherwise the failures are those of today's cluster, and not of a plan
+        assert list(failures(cluster.session, [], removed)) == []
 
 
 @pytest.mark.parametrize(("replicas", "codes"), [(20, (0, 0)), (22, (0, 1)), (24, (1, 1))])
