@@ -26,7 +26,7 @@ _UNSERVED_GROUP: Final = re.compile("could not find the requested resource")
 _PROBE_CHART: Final = b"{apiVersion: v2, name: probe, version: 1.0.0}"
 _MENTIONS_LOOKUP: Final = re.compile(r"\blookup\b")
 _STATEMENT_OF_NAMES: Final = re.compile(
-    r'[A-Z]\w+ "[-.:a-z0-9]+" in namespace "[-a-z0-9]*" exists and cannot be imported into the current release'
+    r'\b[A-Z]\w+ "[-.:a-z0-9]+" in namespace "[-a-z0-9]*" exists and cannot be imported into the current release'
     r'|no matches for kind "[A-Z]\w+" in version "[-./a-z0-9]+"'
     r"|chart requires kubeVersion: [-<>=~^|,.x\d ]+ which is incompatible with Kubernetes v[\d.]+"
 )

@@ -235,7 +235,8 @@ def _doubtful_keys(path: FieldPath, value: Any) -> Iterator[str]:
             yield key
         is_in_credentials = bool(_CREDENTIAL_MAP.search(key))
     if is_in_credentials and isinstance(value, str):
-        yield from re.findall(r"(?m)^\s*([^\s:]+):(?:\s|$)", value)
+        # An indent that could span lines would make a run of blank lines quadratic.
+        yield from re.findall(r"(?m)^[^\S\n]*([^\s:]+):(?:\s|$)", value)
 
 
 def _is_credential(key: FieldPath) -> bool:

@@ -104,6 +104,13 @@ def test_weak_password_is_masked_in_an_error_although_the_chart_has_that_word():
     assert mask.masked_error("postgres.yaml: 'postgres' is too short") == "postgres.yaml: '***' is too short"
 
 
+def test_secret_key_is_found_in_a_text_with_many_blank_lines():
+    """Quadratic backtracking would need over 10^11 steps, so the watchdog would fail the test."""
+    mask = ValueMask(UserValues())
+    mask.add_values({"apiTokens": "\n" * 500_000 + "# no key\n  hunter2: owner\n"})
+    assert mask.masked(["unknown field hunter2"]) == ["unknown field ***"]
+
+
 def test_rendered_text_made_of_names_stays_in_a_report():
     mask = ValueMask(UserValues())
     mask.add_defaults({"restartPolicy": "OnFailure"})

@@ -112,7 +112,7 @@ def charts_rendered_for_another_version(manifests: AppliedObjects) -> Iterator[F
 
 
 def _minor_of(version: str) -> str:
-    match = re.search(r"\d+\.\d+", version)
+    match = re.search(r"(?<!\d)\d+\.\d+", version)
     return match[0] if match else "unknown"
 
 
