@@ -87,7 +87,10 @@ def test_tested_fix_removes_the_obstacle_for_every_command(problem):
     workload = fix.helps[0]
     name = f"{workload.kind.lower()}/{workload.name} -n {workload.namespace}"
     options = f"-c after.json {problem.options} --changes fix.yaml --no-fixes"
-    questions = ["simulate", "explain", f"explain {name}", f"check -n {workload.namespace} -j1", "gate all.json -j1"]
+    # The fix may rest on new nodes, which `explain` counts only on request.
+    scale_up = run(f"simulate {options} -o json").report["cluster"].get("scaleUp")
+    explain = "explain --autoscale" if scale_up and scale_up["newNodes"] else "explain"
+    questions = ["simulate", explain, f"{explain} {name}", f"check -n {workload.namespace} -j1", "gate all.json -j1"]
     write("all.json", own_formats.scenario({"schedulable": "all"}))
     for question in questions if workload.kind == "DaemonSet" else [*questions, f"capacity {name}"]:
         answer = run(f"{question} {options} -o json")
