@@ -78,7 +78,7 @@ def test_addition_keeps_the_screen_of_a_generated_cluster(trial, name, addition)
     assert Reading.of(show(with_additions(question, additions))) == Reading.of(show(question))
 
 
-@pytest.mark.slow("three-replicas-two-nodes", "rollout-waits-for-its-disk")
+@pytest.mark.slow("three-replicas-two-nodes", "rollout-waits-for-its-disk", "selector-names-another-gpu")
 @pytest.mark.parametrize("problem", problems_with("after.json"), indirect=True)
 def test_tested_fix_removes_the_obstacle_for_every_command(problem):
     simulation = show(f"simulate -c after.json {problem.options} --save-fix fix.yaml")
