@@ -37,3 +37,9 @@ def lacks_node_type(group: PendingGroup, *, is_replacement: bool = False) -> boo
     return main_reason(group.reasons).cause.code in (*_NODE_PROPERTIES, *_OVER_DOMAINS) and not (
         is_tied or has_own_repair
     )
+
+
+def loses_new_nodes(group: PendingGroup) -> bool:
+    """Return whether pods that an empty new node would hold are pending only because other pods fill it first."""
+    codes = {reason.cause.code for reason in group.reasons}
+    return not codes.isdisjoint(SHORTAGES) and codes.isdisjoint(_OVER_DOMAINS)

@@ -18,7 +18,7 @@ from kschedctl.reports.layout.node_names import failure_phrase
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.plan.any_plan import AnyPlan
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
-from kschedctl.reports.plan.node_types import lacks_node_type
+from kschedctl.reports.plan.node_types import lacks_node_type, loses_new_nodes
 from kschedctl.reports.plan.pools import (
     coverage_sentences,
     estimate_clause,
@@ -44,6 +44,10 @@ from kschedctl.reports.wording.sentences import join_names
 from kschedctl.reports.wording.set_aside import SetAside
 
 _MAX_PURCHASES_IN_STEP: Final = 3
+_RESERVE_ADVICE: Final = (
+    "Reserve a new node for each of these pods, with a PreferNoSchedule taint. "
+    "Without it, other pods take the new nodes first"
+)
 
 
 def plan_answer(report: NodePlan) -> Answer:
@@ -221,7 +225,9 @@ def _steps(report: NodePlan) -> Iterator[NextStep]:
         if report.failed:
             yield failure_step(report.failed, {node.zone for node in report.rooms}, report.cluster, report.fail_mode)
         elif pending := [group for group in (*report.homeless, *report.pending) if lacks_node_type(group)]:
-            yield NextStep.untested(_catalog_advice(report, pending))
+            # Only a catalog can limit the number of nodes, or offer a larger type.
+            have_type = not (report.catalogue or report.homeless) and all(map(loses_new_nodes, pending))
+            yield NextStep.untested(_RESERVE_ADVICE if have_type else _catalog_advice(report, pending))
     groups = [*report.homeless, *report.pending]
     if groups and all(group.already_pending for group in groups) and not (report.failed or report.not_created):
         yield NextStep.untested("Plan without the pods that are already pending, with --ignore-pending")
