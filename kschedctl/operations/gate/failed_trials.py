@@ -14,13 +14,13 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.growth.trial import run_growth
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FatalFailure
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import ScenarioInputs
+from kschedctl.whatif.scenarios.growth import run_expected_growth
 from kschedctl.whatif.scenarios.upgradable import run_upgrade
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
@@ -114,7 +114,7 @@ def disruption_simulations(
             yield FailedSimulation(Question(partial(run_upgrade, expectations.upgradable)))
         return
     if outcome.grown is not None and not outcome.grown.succeeds:
-        yield FailedSimulation(Question(partial(run_growth, expectations.growth)))
+        yield FailedSimulation(Question(partial(run_expected_growth, expectations)))
     # A node that an autoscaler has added may have another name next time.
     autoscaled = {new_node.node.name for new_node in result.api_state.scale_up.nodes}
     disrupted = (violation for violation in outcome.findings if violation.drained or violation.failed)

@@ -273,7 +273,12 @@ class _TrialBuilder:
             own_changes = self._parse_changes(change_source.changes, context)
             changes += [_as_failure(change, context) for change in own_changes] if value.failed_nodes else own_changes
         if scenario is not base_scenario:  # a scenario file means the same as in a gate
-            scenario = with_default_expectations(scenario, has_manifests=bool(manifests), has_changes=bool(changes))
+            scenario = with_default_expectations(
+                scenario,
+                has_manifests=bool(manifests),
+                has_changes=bool(changes),
+                ignore_pending=base_scenario.ignore_pending,
+            )
         question = SimulationQuestion.of(
             scenario,
             counts_own_pending=scenario.counts_own_pending and not base_scenario.ignore_pending,

@@ -13,8 +13,13 @@ _REPLACE_SCHEDULABLE: Final = frozenset({"schedulable", "maxPending", "maxNewNod
 """The keys that say by themselves which pods must get a node."""
 
 
-def with_default_expectations(scenario: Scenario, *, has_manifests: bool, has_changes: bool) -> Scenario:
-    """Add `schedulable`, `noPreemption` and `noUnread`. None of them blames what other workloads already lack."""
+def with_default_expectations(
+    scenario: Scenario, *, has_manifests: bool, has_changes: bool, ignore_pending: bool
+) -> Scenario:
+    """Add `schedulable`, `noPreemption` and `noUnread`. None of them blames what other workloads already lack.
+
+    `ignore_pending` is the caller's option, which holds for every expectation.
+    """
     if not (has_manifests or has_changes):
         return scenario
     stated = scenario.document.data.get("expectations", {})
@@ -26,7 +31,7 @@ def with_default_expectations(scenario: Scenario, *, has_manifests: bool, has_ch
     if _REPLACE_SCHEDULABLE.isdisjoint(stated):
         # Changes such as drains also concern pods outside the release.
         expectations = replace(expectations, schedulable=ALL if has_changes else MANIFEST_PODS)
-        # `growth` needs the pending pods to fit too, which a default must not loosen.
-        if has_changes and "ignorePending" not in scenario.document.data and "growth" not in stated:
+        if has_changes and not ignore_pending and "ignorePending" not in scenario.document.data:
             scenario = replace(scenario, ignore_pending=True, counts_own_pending=True)
+            expectations = replace(expectations, grows_pending_workloads=True)  # a default must not loosen `growth`
     return replace(scenario, expectations=expectations)

@@ -9,10 +9,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.workloads.workload import workload_key
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.text.phrases import plural
 from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
+from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change
 from kschedctl.whatif.changes.growth import Grow, is_fixed_store, stores_without_disks
@@ -31,20 +33,22 @@ from kschedctl.whatif.scenarios.check_results import (
 )
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
-from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.scenarios.values import Expectations
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
 
 def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[ExpectationResult]:
     inputs = context.basis
     spec = replace(inputs.spec, measures_slack=context.result.spec.measures_slack)
-    trial = run_growth(changes, inputs.base_session, inputs.options, spec)
+    grow = partial(run_expected_growth, context.expectations)
+    trial = grow(inputs.base_session, inputs.options, spec)
     growth = " and ".join(
         f"{change.percent:g}% growth" + (change.workloads and f" of {change.workloads}") for change in changes
     )
     stranded = _pending_violations(filterfalse(is_placeholder_task, context.result.simulator.newly_unscheduled))
     violations = [violation.prefixed("even without growth, ") for violation in stranded]
     violations += (violation.prefixed(f"with {growth}, ") for violation in _violations(trial))
-    question = Question(partial(run_growth, changes), title=growth)
+    question = Question(grow, title=growth)
     yield ExpectationResult(
         ExpectationRule.GROWTH,
         f"has capacity for {growth}",
@@ -54,6 +58,15 @@ def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[Expecta
         grown=trial,
         extent=replace(_extent(changes, context.result, trial), name=growth),
     )
+
+
+def run_expected_growth(
+    expectations: Expectations, session: Session, options: SchedulingOptions, spec: SimulationSpec
+) -> GrowthTrial:
+    """Try the growth of a scenario. With `expectations` bound, a `Question` can run it."""
+    if expectations.grows_pending_workloads:
+        spec = replace(spec, ignore_pending=False, counts_own_pending=False)
+    return run_growth(expectations.growth, session, options, spec)
 
 
 def _extent(changes: Sequence[Grow], before: SimulationResult, trial: GrowthTrial) -> GrowthExtent:

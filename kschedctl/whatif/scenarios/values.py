@@ -141,6 +141,7 @@ class Expectations(Struct, frozen=True):
         except_pinned: Whether `survives` lets pods stay pending that are pinned to what is lost.
         max_utilization: The percentage of each resource that may be requested in a pool.
         tolerates_other_preemptors: Whether `no_preemption` leaves out the already pending pods of other workloads.
+        grows_pending_workloads: Whether `growth` includes pending workloads, although the simulation ignores them.
     """
 
     schedulable: str | tuple[str, ...] = ()
@@ -165,6 +166,7 @@ class Expectations(Struct, frozen=True):
     except_pinned: bool = False
     max_utilization: Mapping[str, float] = field(default_factory=dict)
     tolerates_other_preemptors: bool = False
+    grows_pending_workloads: bool = False
 
     @property
     def has_losses(self) -> bool:

@@ -58,10 +58,19 @@ def test_own_rule_about_pending_pods_replaces_the_default(expectations):
     assert not failed_rules(gate(expectations, FULL, [HARMFUL_RELEASES["schedulable"]], types=catalogue("a1")))
 
 
+@pytest.mark.parametrize("stated", [ANY_USAGE, {"growth": "10%"}], ids=["headroom", "growth"])
 @pytest.mark.parametrize(("replicas", "expected"), [(3, set()), (5, {"schedulable"})])
-def test_changes_answer_for_their_own_pods_only(replicas, expected):
+def test_changes_answer_for_their_own_pods_only(stated, replicas, expected):
     cluster = [*nodes(), *STUCK, *app("batch", "a1", cpu=3000)]
-    assert failed_rules(gate(ANY_USAGE, cluster, options=f"--scale shop/deploy/batch={replicas}")) == expected
+    case = gate(stated, cluster, options=f"--scale shop/deploy/batch={replicas}")
+    assert failed_rules(case) - {"growth"} == expected
+
+
+@pytest.mark.parametrize("change", ["", "--label 'a1 unread=yes'"])
+@pytest.mark.parametrize(("option", "expected"), [("", {"growth"}), ("--ignore-pending", set())])
+def test_change_does_not_excuse_a_pending_workload_from_growth(change, option, expected):
+    cluster = [*nodes(), *app("stuck", "", "", cpu=9000), *app("small", "a2", cpu=100)]
+    assert failed_rules(gate({"growth": "50%"}, cluster, options=f"{change} {option}")) == expected
 
 
 @pytest.mark.parametrize("options", ["", "--cordon a1"])
