@@ -124,8 +124,8 @@ class PackingModel:
         """Return some pods and all that can alter where they go, directly or through others, bool (P,)."""
         while True:
             nodes = self.usable[np.unique(self.node_demands[pods])].any(axis=0)
-            shares_nodes = self.usable[:, nodes].any(axis=1)[self.node_demands]
-            more: Mask = shares_nodes | np.isin(self.workload, self.workload[pods])
+            kinds = np.flatnonzero(self.usable[:, nodes].any(axis=1))
+            more: Mask = np.isin(self.node_demands, kinds) | np.isin(self.workload, self.workload[pods])
             if np.array_equal(more, pods):
                 return pods
             pods = more
