@@ -1,6 +1,7 @@
 """Every option of `render` changes its outcome."""
 
 import contextlib
+import os
 from pathlib import Path
 
 import pytest
@@ -25,7 +26,6 @@ EFFECTS = [
     ("own.yaml --offline", f"--repo {URL}", "kind: Deployment"),
     ("other.yaml", "--destination edge", "no Application deploys to edge"),
     ("other.yaml", "--offline", "needs a download"),
-    ("apps", "--timeout 1ns", "did not finish"),
 ]
 CHART_EFFECTS = [
     ("chart", "--release retail", "retail v"),
@@ -54,7 +54,18 @@ def test_option_changes_the_outcome(in_tmp_path, arguments, option, text):
         assert text in output_of(f"{arguments} {option}")
 
 
+def test_timeout_stops_a_program_that_hangs(in_tmp_path, monkeypatch):
+    """The real git will not do: on a busy machine, it can finish before any deadline is checked."""
+    checkout = write_checkout("head", FILES)
+    git = in_tmp_path / "git"
+    git.write_text("#!/bin/sh\nexec sleep 600\n")
+    git.chmod(0o755)
+    monkeypatch.setenv("PATH", str(in_tmp_path), prepend=os.pathsep)
+    with contextlib.chdir(checkout):
+        assert "did not finish listing the remotes within 0.01s" in output_of("apps --timeout 10ms")
+
+
 def test_every_option_has_a_case():
     names = {parameter.opts[0] for parameter in root_command().get_command(None, "render").params}
 
-    assert names == {"paths", *(option.split()[0] for _, option, _ in (*EFFECTS, *CHART_EFFECTS))}
+    assert names == {"paths", "--timeout", *(option.split()[0] for _, option, _ in (*EFFECTS, *CHART_EFFECTS))}
