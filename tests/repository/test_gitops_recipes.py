@@ -1,5 +1,6 @@
 """The recipes of the GitOps guide, as written, with real Helm and Kustomize. Charts are served on loopback."""
 
+import contextlib
 import functools
 import os
 import re
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.support import cli
 from tests.support import manifests as m
 from tests.support.pull_requests import CONFIG_MAP, NODES, SYSTEM, app, deploy, save
 
@@ -195,6 +197,15 @@ def follow(in_tmp_path):
     return run
 
 
+def compared_objects(side):
+    """Return the kinds and names in the `base` or `head` of the Argo CD change that was followed last."""
+    with contextlib.chdir("repo"):
+        subprocess.run(["git", "worktree", "add", "--quiet", "../base", "main"], check=True)
+        cli.run("render", "argocd", "--base", "../base", "--output", "../rendered", exit_codes=(0,))
+    objects = [obj for path in Path("rendered", side).iterdir() for obj in yaml.safe_load_all(path.read_text())]
+    return [(obj["kind"], obj["metadata"]["name"]) for obj in objects]
+
+
 @pytest.mark.parametrize("name", REPOSITORIES)
 def test_recipe_sees_the_value_that_wins(follow, charts, name):
     section = name.partition(":")[0]
@@ -230,7 +241,7 @@ def test_set_overrides_the_values_files(follow, flag):
 
 def test_unchanged_application_is_not_written_despite_random_values(follow):
     assert follow("Argo CD", argo(helm()), argo(helm())) == 0
-    assert list(Path("rendered").glob("*/*")) == []
+    assert compared_objects("head") == []
 
 
 def test_application_that_cannot_be_rendered_blocks_only_changes_to_it(follow):
@@ -287,8 +298,7 @@ def test_objects_of_a_broken_application_are_not_pruned(follow):
     working = argo({"path": "parent"}) | PLAIN | parent
 
     assert follow("Argo CD", working, working | {"parent/kustomization.yaml": [{"resources": ["missing.yaml"]}]}) == 1
-    base = [obj for path in Path("rendered/base").iterdir() for obj in yaml.safe_load_all(path.read_text())]
-    assert [(obj["kind"], obj["metadata"]["name"]) for obj in base] == [("Application", "shop")]
+    assert compared_objects("base") == [("Application", "shop")]
 
 
 def test_invalid_manifest_in_a_directory_is_not_skipped(follow):
