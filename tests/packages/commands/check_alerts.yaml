@@ -1,5 +1,5 @@
 # For `promtool test rules`: only open risks, pools with several nodes and outdated or uncertain results raise alerts.
-rule_files: [../../fixtures/check/alerts.yml]
+rule_files: [../../../fixtures/check/alerts.yml]
 evaluation_interval: 5m
 tests:
   - interval: 5m
