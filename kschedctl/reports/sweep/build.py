@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.reports.model import ClusterSummary, SchedulerSummary
+from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.reports.sweep.model import ExtenderCost, SweepAxis, SweepMap, SweepReport, SweepTrial
 from kschedctl.whatif.sweeps.sweep_file import Axis, SweepFile
@@ -30,7 +30,7 @@ def sweep_report(
         replace(trial, caveats=[caveat for caveat in trial.caveats if caveat not in cluster.caveats])
         for trial in trials
     ]
-    caveats = dict.fromkeys(caveat for trial in trials for caveat in trial.caveats)
+    caveats = _with_first_evidence(caveat for trial in trials for caveat in trial.caveats)
     report = SweepReport(
         name=sweep_file.base_scenario.name,
         description=sweep_file.base_scenario.description,
@@ -49,3 +49,11 @@ def sweep_report(
         allowed_caveats=list(allowed_caveats),
     )
     return replace(report, passed=report.verdict == "yes") if trials else report
+
+
+def _with_first_evidence(caveats: Iterable[Caveat]) -> list[Caveat]:
+    """Keep the first of the caveats that differ only in their evidence, which each scenario may word anew."""
+    firsts: dict[Caveat, Caveat] = {}
+    for caveat in caveats:
+        firsts.setdefault(replace(caveat, message=caveat.reason or caveat.message, evidence=[], asides=[]), caveat)
+    return list(firsts.values())

@@ -283,3 +283,15 @@ def test_expected_growth_comes_on_top_of_the_growth_of_an_axis(run, tmp_path):
 
     assert verdicts("30%") == [(True, None), (False, None)]
     assert verdicts("1%", "--resume") == [(True, None), (True, None)]
+
+
+@pytest.mark.slow
+def test_caveat_of_many_scenarios_has_one_example_at_the_top(run):
+    report = read_report(run("sweep", FILE, "--orders", "1", "-j", "1", "-o", "json").out)
+
+    def messages(caveats):
+        return [caveat["message"] for caveat in caveats if caveat["code"] == "fail-mode-assumed"]
+
+    in_scenarios = messages(caveat for trial in report["trials"] for caveat in trial["caveats"])
+    assert len(set(in_scenarios)) > 1
+    assert messages(report["findings"]) == in_scenarios[:1]
