@@ -29,6 +29,26 @@ def is_node_agent(owner: OwnerReference) -> bool:
     return any(owner.kind == row.kind and owner.api_version.startswith(f"{row.group}/") for row in NODE_AGENT_KINDS)
 
 
+class AttemptLabel(ProductFact, frozen=True):
+    """A label in which the bare pods for the attempts at one task differ."""
+
+    key: str
+
+
+ATTEMPT_LABELS: Final = (
+    AttemptLabel(
+        "try_number",
+        source="apache/airflow 0b3d3e9757: providers/cncf/kubernetes/src/airflow/providers/cncf/kubernetes/"
+        "pod_generator.py",
+    ),
+)
+
+
+def task_labels(pod: ObjectMeta) -> dict[str, str]:
+    """Return the labels that the pod of a further attempt would have too."""
+    return {key: value for key, value in pod.labels.items() if all(key != row.key for row in ATTEMPT_LABELS)}
+
+
 class PlatformPods(ProductFact, frozen=True):
     """Pods without a controller that a platform keeps on a node, and creates again when the node is back."""
 

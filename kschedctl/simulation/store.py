@@ -191,9 +191,10 @@ class Store:
         pods = [pod for node_name in dict.fromkeys(nodes) for pod in pods_by_node[node_name].values()]
         return sorted(pods if finished else _unfinished_pods(pods), key=_FULL_NAME)
 
-    def pods_in(self, namespace: str) -> list[Pod]:
-        """Return the pods of a namespace, in no particular order."""
-        return _unfinished_pods(self.index(Pod, _BY_NAMESPACE)[namespace].values())
+    def pods_in(self, namespace: str, *, finished: bool = False) -> list[Pod]:
+        """Return the pods of a namespace, in no particular order. With `finished`, also those that have ended."""
+        pods = self.index(Pod, _BY_NAMESPACE)[namespace].values()
+        return list(pods) if finished else _unfinished_pods(pods)
 
     def pods_matching(self, namespace: str, selector: Selector) -> list[Pod]:
         """Return the pods that a label selector matches, in no particular order."""

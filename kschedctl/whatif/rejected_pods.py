@@ -20,6 +20,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodStatus
 from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.times import epoch_seconds
+from kschedctl.products.pod_controllers import task_labels
 from kschedctl.simulation.kubelet import KubeletRejection
 from kschedctl.simulation.recorded.control_plane_health import has_built_in_controller
 from kschedctl.simulation.recorded.records import MAX_AGE, Record, Records, created_after, was_rejected
@@ -75,7 +76,7 @@ def _is_missed(records: Records, pod: Pod) -> bool:
     if is_static_pod(pod):
         return node is not None and not node.is_down
     if (reference := pod.metadata.controller) is None:
-        return True
+        return not _was_retried(records, pod)
     controller = records.owner(pod)
     if isinstance(controller, Job):
         if controller.spec.suspend or records.kubelet_rejection(controller) or not missing_count(records, controller):
@@ -87,6 +88,19 @@ def _is_missed(records: Records, pod: Pod) -> bool:
     # Times have whole seconds, and a replacement can take less.
     working = (other for other in siblings if not was_rejected(other))
     return not (created_after(siblings, created) or created_after(working, created and created - 1))
+
+
+def _was_retried(records: Records, pod: Pod) -> bool:
+    """Return whether a newer bare pod with the labels of a bare pod runs in its namespace, or has succeeded."""
+    labels = task_labels(pod.metadata).items()
+    retries = (
+        other
+        for other in records.store.pods_in(pod.namespace, finished=True)
+        if other.metadata.controller is None
+        and other.status.phase in ("Running", "Succeeded")
+        and labels <= other.metadata.labels.items()
+    )
+    return bool(labels) and created_after(retries, epoch_seconds(pod.metadata.creation_timestamp))
 
 
 def _rejection_now(session: Session, pod: Pod, without: Iterable[Pod] = ()) -> KubeletRejection | None:
