@@ -33,6 +33,7 @@ from kschedctl.control_plane.autoscaling.results import (
     NoScaleUpReason,
     ScaleUp,
 )
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.karpenter import (
     DISRUPTED_TAINT,
@@ -96,6 +97,8 @@ class KarpenterInputs:
                     else f"Correct what the conditions of NodePool {pool.name} and its node class report"
                 )
                 self.unusable_pools.append(replace(reason, clause=f"it {state}", fix=fix))
+            elif has_lost_node_class(api_state, pool):
+                self.unusable_pools.append(_lost_class_reason(pool))
             elif pool_problem := _node_class_problem(api_state, pool):
                 self.unusable_pools.append(_no_node_reason(NoScaleUpCode.UNAVAILABLE, pool_problem, pool.name))
             else:
@@ -310,6 +313,24 @@ def _stuck_claim_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUp
 def _failed_domain_state(api_state: ApiState, pool: NodePool) -> str:
     labels = pool.spec.template.metadata.labels | {NODE_POOL: pool.name}
     return "is in a failed domain" if api_state.autoscaling.is_in_failed_domain(labels) else ""
+
+
+def has_lost_node_class(api_state: ApiState, pool: NodePool) -> bool:
+    """Return whether a change has deleted a NodePool's node class, which its recorded status cannot show yet."""
+    reference = pool.spec.template.spec.node_class_ref
+    if not reference.is_ec2 or api_state.find(Ec2NodeClass, reference.name) is not None:
+        return False
+    was_loaded = api_state.original.find(Ec2NodeClass, reference.name) is not None
+    return was_loaded or WorkloadKey(reference.kind, "", reference.name) in api_state.deleted_objects
+
+
+def _lost_class_reason(pool: NodePool) -> NoScaleUpReason:
+    node_class = f"EC2NodeClass {pool.spec.template.spec.node_class_ref.name}"
+    return replace(
+        _no_node_reason(NoScaleUpCode.UNAVAILABLE, f"{node_class} is deleted", pool.name),
+        clause=f"the change deletes its {node_class}",
+        fix=f"Keep {node_class}, or name another class in the nodeClassRef of NodePool {pool.name}",
+    )
 
 
 def _node_class_problem(api_state: ApiState, pool: NodePool) -> str:

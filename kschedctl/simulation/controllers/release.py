@@ -12,6 +12,7 @@ from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet
 from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, ResourceQuota
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
+from kschedctl.objects.karpenter import Ec2NodeClass
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -130,6 +131,8 @@ def prune(api_state: ApiState, manifests: Iterable[TopLevel]) -> None:
             _delete(api_state, [*(pod for pod in api_state.pods_in(name) if not pod.is_terminating), live_object])
         elif live_object is not None:
             _delete(api_state, [live_object])
+        elif isinstance(manifest, Ec2NodeClass):  # many exports have only the NodePools that need it
+            api_state.deleted_objects[key_of(manifest)] = manifest
 
 
 def _workloads(api_state: ApiState) -> list[TopLevel]:

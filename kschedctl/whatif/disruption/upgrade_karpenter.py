@@ -23,7 +23,7 @@ from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.simulation.controllers.autoscaler_health import autoscaler_outage, lacks_karpenter
-from kschedctl.simulation.controllers.karpenter import node_pool_types
+from kschedctl.simulation.controllers.karpenter import has_lost_node_class, node_pool_types
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.state.api_state import ApiState
@@ -39,7 +39,7 @@ def limit_surge_to_node_pool(
     if node_pool is None:
         return pool
     allowed_surge, restriction_text = min(_surge_bounds(api_state, pool, node_pool), default=(pool.max_surge, ""))
-    if allowed_surge >= pool.max_surge and node_pool.is_ready:
+    if allowed_surge >= pool.max_surge and _can_launch(api_state, node_pool):
         return pool
     return replace(
         pool,
@@ -49,9 +49,13 @@ def limit_surge_to_node_pool(
     )
 
 
+def _can_launch(api_state: ApiState, node_pool: NodePool) -> bool:
+    return node_pool.is_ready and not has_lost_node_class(api_state, node_pool)
+
+
 def _surge_bounds(api_state: ApiState, pool: UpgradePool, node_pool: NodePool) -> Iterator[tuple[int, str]]:
     pool_name = node_pool.name
-    if not node_pool.is_ready:
+    if not _can_launch(api_state, node_pool):
         yield (0, f"NodePool {pool_name} is not Ready, so it adds no surge node and may not replace drained nodes")
         return
     used = sum_amounts(
