@@ -8,6 +8,7 @@ from typing import Literal
 from msgspec import Struct
 
 from kschedctl.control_plane.workloads.workload import WorkloadKey
+from kschedctl.errors import Place
 from kschedctl.objects.patches.json_patch import Operation
 
 RemarkReason = Literal["unmatched", "other-cluster", "no-recommendation", "duplicate", "not-patchable", "stale"]
@@ -50,3 +51,19 @@ class RightSizing(Struct):
     remarks: list[EntryRemark] = []
     matched: int = 0
     autoscaled: list[WorkloadKey] = []
+
+
+class ResizeRemark(Struct, frozen=True):
+    """A container for which a file of changes has outdated amounts, or only a position among several.
+
+    Attributes:
+        workload: The object that has it.
+        container: Its name.
+        difference: What has changed since the file was saved, as a clause. Empty if the file only lacks its name.
+        place: The entry in that file.
+    """
+
+    workload: WorkloadKey
+    container: str
+    difference: str
+    place: Place | None
