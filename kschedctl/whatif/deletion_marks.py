@@ -11,6 +11,7 @@ from kschedctl.control_plane.workloads.deletion import Deletion, Fate, deletion_
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet, record_of
 from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.objects.meta import TopLevel
+from kschedctl.products.deploy_tools import DELETION
 from kschedctl.sources.parsing.provenance import SkippedObject
 from kschedctl.sources.parsing.untyped_data import mapping_at
 
@@ -55,3 +56,27 @@ def marked_skipped(objects: Sequence[SkippedObject], marks: Marks, default_names
         return replace(skipped, data={**skipped.data, "metadata": {**metadata, "annotations": annotations}})
 
     return list(map(marked, objects))
+
+
+def without_marks(manifests: ManifestSet) -> ManifestSet:
+    """Return manifests that delete nothing. The marks of either revision say what the change does."""
+    return replace(
+        manifests,
+        objects=tuple(map(_unmarked_object, manifests.objects)),
+        skipped_objects=list(map(_unmarked_skipped, manifests.skipped_objects)),
+    )
+
+
+def _unmarked_object(obj: TopLevel) -> TopLevel:
+    if DELETION not in obj.metadata.annotations:
+        return obj
+    annotations = {key: value for key, value in obj.metadata.annotations.items() if key != DELETION}
+    return replace(obj, metadata=replace(obj.metadata, annotations=annotations))
+
+
+def _unmarked_skipped(skipped: SkippedObject) -> SkippedObject:
+    metadata = mapping_at(skipped.data, "metadata")
+    if DELETION not in mapping_at(metadata, "annotations"):
+        return skipped
+    annotations = {key: value for key, value in metadata["annotations"].items() if key != DELETION}
+    return replace(skipped, data={**skipped.data, "metadata": {**metadata, "annotations": annotations}})
