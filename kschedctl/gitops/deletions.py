@@ -1,7 +1,8 @@
 """Follow a change down the owners of the base revision, to find the objects that it deletes.
 
 An owner deletes an object if it no longer has it, if the owner itself is deleted, or if it is reinstalled. If the new
-revision has that object under another owner, the two race: the new one may adopt it first.
+revision has that object under another owner, the two race: the new one may adopt it first. One that waits for a
+person adopts nothing.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from kschedctl.control_plane.workloads.deletion import Deletion, Fate, Trigger
 from kschedctl.gitops.checkout import RenderedApplication
 from kschedctl.gitops.documents import Key, Object, application_name, get, key_of, objects_in
 from kschedctl.gitops.flux.helm_releases import is_reinstalled
-from kschedctl.gitops.owner_rules import fate_in_sync, fate_with_owner
+from kschedctl.gitops.owner_rules import fate_in_sync, fate_with_owner, syncs_by_itself
 
 Applications = Mapping[str, RenderedApplication]
 
@@ -108,23 +109,49 @@ class OwnerDeletions:
         after = self._head.get(name)
         key = key_of(obj)
         stays_with_owner = after is not None and key in self._head_keys[name]
-        limit = Fate.RACE if key in self._remaining or application_name(obj) in self._head else Fate.DELETED
         deletions = []
         if after and is_reinstalled(before, after):
             deletion = self._with_owner(name, obj, _started_by(before, Trigger.REINSTALLS, Fate.DELETED))
-            deletions.append(deletion if stays_with_owner else _at_most(deletion, limit))
+            deletions.append(deletion if stays_with_owner else self._unless_adopted(deletion, obj))
         elif after and not stays_with_owner:
-            deletions.append(_at_most(_pruning(before, after, obj), limit))
+            is_by_hand = not (syncs_by_itself(before.resource) or syncs_by_itself(after.resource))
+            deletions.append(self._unless_adopted(_pruning(before, after, obj), obj, is_by_hand=is_by_hand))
         if of_owner := self._of_owners.get(name):
-            deletions.append(_at_most(self._with_owner(name, obj, of_owner), limit))
+            deletions.append(self._unless_adopted(self._with_owner(name, obj, of_owner), obj))
         return _most_certain(deletions)
+
+    def _unless_adopted(self, deletion: Deletion, obj: Object, *, is_by_hand: bool = False) -> Deletion:
+        """Make a deletion a race if a new owner may come first. Whoever deletes by hand can sync that one first."""
+        key = key_of(obj)
+        if key not in self._remaining:
+            return _at_most(deletion, Fate.RACE) if application_name(obj) in self._head else deletion
+        is_unattended = deletion.fate is not Fate.UNCONFIRMED and not is_by_hand
+        if is_unattended and (awaited := self._awaited_owner(key)):
+            return replace(deletion, awaited_owner=awaited)
+        return _at_most(deletion, Fate.RACE)
+
+    def _awaited_owner(self, key: Key, visited: frozenset[str] = frozenset()) -> WorkloadKey | None:
+        """Return an owner that someone has to sync, unless the new revision applies an object by itself."""
+        heirs = (name for name, keys in self._head_keys.items() if key in keys and name not in visited)
+        # A plain path beside an owner is only another view of that owner's manifests.
+        awaited = [self._awaited_for(name, visited) for name in heirs if self._head[name].resource]
+        return awaited[0] if awaited and all(awaited) else None
+
+    def _awaited_for(self, name: str, visited: frozenset[str]) -> WorkloadKey | None:
+        """An owner that syncs by itself still waits for whatever has to create it."""
+        resource = self._head[name].resource
+        if not syncs_by_itself(resource):
+            return WorkloadKey(*key_of(resource)[1:])
+        deletion = self._of_owners.get(name)
+        stays = name in self._base and (deletion is None or deletion.fate is Fate.KEPT)
+        return None if stays else self._awaited_owner(key_of(resource), visited | {name})
 
     def _with_owner(self, name: str, obj: Object, of_owner: Deletion) -> Deletion:
         """Pass the deletion of an owner on to one of its objects."""
         resource = self._base[name].resource
         parents = (self._base[parent].resource for parent, _ in self._owners.get(key_of(resource), ()))
         deletion = _at_most(of_owner, fate_with_owner(resource, obj, parents))
-        return replace(deletion, deleted_by=resource["kind"], goes_with_owner=True)
+        return replace(deletion, deleted_by=resource["kind"], goes_with_owner=True, awaited_owner=None)
 
 
 def _pruning(before: RenderedApplication, after: RenderedApplication, obj: Object) -> Deletion:

@@ -46,6 +46,14 @@ def fate_with_owner(resource: Object, obj: Object, parents: Iterable[Object]) ->
     return Fate.DELETED
 
 
+def syncs_by_itself(resource: Object) -> bool:
+    """Return whether an owner applies a new revision without a person."""
+    if resource["kind"] != "Application":
+        return not get(resource, "spec.suspend")
+    automated = mapping_at(resource, "spec", "syncPolicy").get("automated")
+    return isinstance(automated, dict) and automated.get("enabled") is not False
+
+
 def _is_protected(resource: Object, obj: Object, option: Option) -> bool:
     labels, annotations = (mapping_at(obj, "metadata", field) for field in ("labels", "annotations"))
     tool = OWNER_TOOLS[resource["kind"]]
@@ -54,10 +62,10 @@ def _is_protected(resource: Object, obj: Object, option: Option) -> bool:
 
 
 def _application_prunes(resource: Object, obj: Object, *, is_emptied: bool) -> bool:
-    automated = mapping_at(resource, "spec", "syncPolicy").get("automated")
-    if not isinstance(automated, dict) or automated.get("enabled") is False:
+    if not syncs_by_itself(resource):
         # Whoever syncs by hand may prune or not. So count neither on the pods' room, nor on a ConfigMap or PVC.
         return not _may_own_pods(obj)
+    automated = mapping_at(resource, "spec", "syncPolicy", "automated")
     return bool(automated.get("prune") and (automated.get("allowEmpty") or not is_emptied))
 
 

@@ -54,6 +54,7 @@ class Deletion(Struct, frozen=True, rename="camel"):
         owner: The owner with which the deletion starts.
         deleted_by: The kind of the object's own owner, which may be further down.
         goes_with_owner: Whether that owner is deleted or uninstalled, rather than synced.
+        awaited_owner: The owner that someone has to sync before the object is created again, if there is one.
     """
 
     fate: Fate
@@ -61,6 +62,7 @@ class Deletion(Struct, frozen=True, rename="camel"):
     owner: WorkloadKey
     deleted_by: OwnerKind
     goes_with_owner: bool = False
+    awaited_owner: WorkloadKey | None = None
 
     @property
     def annotations(self) -> dict[str, str]:

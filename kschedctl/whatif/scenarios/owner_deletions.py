@@ -113,7 +113,7 @@ class _Cascades:
     def _cascade(self, obj: TopLevel, fate: Fate) -> Cascade:
         deletion = deletion_in(obj.metadata.annotations)
         is_certain = fate is not Fate.RACE
-        reason = is_certain, deletion and (deletion.trigger, deletion.owner)
+        reason = is_certain, deletion and (deletion.trigger, deletion.owner, deletion.awaited_owner)
         return self._by_reason.setdefault(reason, Cascade(is_certain, deletion))
 
     def _add_manifest(self, obj: TopLevel, fate: Fate | None) -> None:
