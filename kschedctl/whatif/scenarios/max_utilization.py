@@ -32,8 +32,6 @@ _NO_ALLOWANCE: Final = "A change that edits nodes or preempts pods may not go ab
 def _check(limits: Mapping[str, UtilizationLimit], context: CheckContext) -> Iterator[ExpectationResult]:
     pools, is_every_pool = release_pools(context)
     scope = "every pool" if is_every_pool else "each pool that the release can use"
-    has_pending_pods = any(pod.origin is PodOrigin.NEW for pod in context.result.unscheduled)
-    proviso = "not counting pending pods, " if has_pending_pods else ""
     for resource, limit in limits.items():
         _check_resource(resource, context.result)
         usages = _fullest_first(resource, limit, pools, context.result)
@@ -44,7 +42,6 @@ def _check(limits: Mapping[str, UtilizationLimit], context: CheckContext) -> Ite
             ("maxUtilization", resource),
             tuple(violations),
             pools=tuple(usages),
-            relative_title=f"{proviso}no pool above {limit.target:g}% of its {resource} gets fuller",
         )
 
 
@@ -65,7 +62,7 @@ def compare_utilization(result: ExpectationResult, reach: ChangeReach) -> Expect
         is_spared = reach.loaded_nodes.isdisjoint(pool.nodes)
         if pool.before is None:
             return replace(violation, change="new", is_excusable=is_spared)
-        is_excusable = is_spared or pool.usage.requested_fraction <= pool.before.requested_fraction
+        is_excusable = is_spared or not _gets_fuller(pool)
         violation = replace(violation, is_excusable=is_excusable, wording=_with_earlier_usage(violation.wording, pool))
         if pool.limit.is_range and not is_excusable:
             violation = _within_range(violation, pool, reach)
@@ -74,11 +71,39 @@ def compare_utilization(result: ExpectationResult, reach: ChangeReach) -> Expect
         return replace(violation, change="existing" if is_excusable else "worse")
 
     result = replace(result, findings=tuple(map(compared, result.findings)), pools=tuple(pools.values()))
-    if not any(violation.warning for violation in result.findings):
+    above_target = [pools[each.headroom.group] for each in result.findings if each.headroom and each.headroom.group]
+    if not above_target:
         return result
-    limit = result.pools[0].limit
-    title = f"pools above {limit.target:g}% of their {result.pools[0].resource} grow only a little"
-    return replace(result, relative_title=f"{title}, up to {limit.ceiling:g}%")
+    has_pending_pods = any(pod.origin is PodOrigin.NEW for pod in reach.impact.after.unscheduled)
+    proviso = "not counting pending pods, " if has_pending_pods else ""
+    return replace(result, relative_title=proviso + _what_happens(above_target, reach))
+
+
+def _what_happens(above_target: Sequence[LimitedPoolUsage], reach: ChangeReach) -> str:
+    """Word a pass from the simulated usage, which can rise in a pool although the change is not to blame."""
+    limit = above_target[0].limit
+    resource = above_target[0].resource
+    fuller = list(filter(_gets_fuller, above_target))
+    if not fuller:
+        return f"no pool above {limit.target:g}% of its {resource} gets fuller"
+    for pool in fuller:
+        if reach.loaded_nodes.isdisjoint(pool.nodes):
+            start = f"from {percent_text(pool.before)} " if pool.before else ""
+            rise = f"{_pool_name(pool)} goes {start}to {percent_text(pool.usage)} of its {resource}"
+            return f"excused: {rise}, but this change asks for no more there"
+    return f"the pools that get fuller above {limit.target:g}% of their {resource} stay within {limit.ceiling:g}%"
+
+
+def _gets_fuller(pool: LimitedPoolUsage) -> bool:
+    return pool.before is None or pool.usage.requested_fraction > pool.before.requested_fraction
+
+
+def _ends_within_ceiling(pool: LimitedPoolUsage) -> bool:
+    return pool.limit.is_within_ceiling(pool.usage.requested, pool.usage.allocatable)
+
+
+def _pool_name(pool: LimitedPoolUsage) -> str:
+    return f"pool {pool.group.pool}" if pool.group.pool else f"the group of {format_names(pool.nodes, 3)}"
 
 
 def _within_range(violation: Violation, pool: LimitedPoolUsage, reach: ChangeReach) -> Violation:
@@ -89,12 +114,12 @@ def _within_range(violation: Violation, pool: LimitedPoolUsage, reach: ChangeRea
     allowed = format_sum(pool.resource, limit.allowed_amount(pool.before.allocatable))
     rule = f"A change may add {allowed}, until the pool reaches {limit.ceiling:g}%."
     added = reach.added_requests(pool.resource, set(pool.nodes))
-    if added is None or not limit.allows(pool.before.requested, added, pool.before.allocatable):
+    is_small = added is not None and limit.allows(pool.before.requested, added, pool.before.allocatable)
+    if added is None or not (is_small and _ends_within_ceiling(pool)):
         evidence = (*violation.wording.evidence, _NO_ALLOWANCE if added is None else rule)
         return replace(violation, wording=replace(violation.wording, evidence=evidence))
-    subject = f"pool {pool.group.pool}" if pool.group.pool else f"the group of {format_names(pool.nodes, 3)}"
     figures = f"It is at {percent_text(pool.usage)}, and this change adds {format_sum(pool.resource, added)}."
-    reason = f"{subject} is above its target of {limit.target:g}% ({pool.resource})"
+    reason = f"{_pool_name(pool)} is above its target of {limit.target:g}% ({pool.resource})"
     return replace(violation, warning=Wording(reason, (figures, rule)))
 
 

@@ -64,7 +64,11 @@ class UtilizationLimit(Struct, frozen=True):
     def allows(self, requested: int, added: int, allocatable: int) -> bool:
         """Return whether a change is small, and leaves the pool under the ceiling."""
         is_small = self.is_range and added <= self.allowed_amount(allocatable)
-        return is_small and 100 * (requested + added) <= _exact(self.ceiling) * allocatable
+        return is_small and self.is_within_ceiling(requested + added, allocatable)
+
+    def is_within_ceiling(self, requested: int, allocatable: int) -> bool:
+        """Return whether the ceiling alone would pass a pool."""
+        return 100 * requested <= _exact(self.ceiling) * allocatable
 
 
 def limits_of(values: Mapping[str, float | Sequence[float] | UtilizationLimit]) -> dict[str, UtilizationLimit]:
