@@ -13,7 +13,7 @@ from kschedctl.control_plane.scheduler.framework.configuration import SchedulerC
 from kschedctl.control_plane.workloads import Workload, replica_count
 from kschedctl.control_plane.workloads.job import concurrent_pods
 from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
-from kschedctl.diagnosis.findings.acceptance import Target, acceptance_of
+from kschedctl.diagnosis.findings.acceptance import LOSSES, Target, acceptance_of
 from kschedctl.diagnosis.findings.finding import Finding, Prominence, Weight
 from kschedctl.errors import Place
 from kschedctl.objects.apps import Job, ReplicaSet
@@ -98,10 +98,11 @@ def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Cav
 
 
 def with_acceptance(caveat: Caveat, allowed: Collection[str], skipped: Sequence[Target] = ()) -> Caveat:
-    """Apply the values of `--allow-caveat`. Only its id accepts a blocker, since the simulation must go on past it."""
+    """Apply the values of `--allow-caveat`. Only its id accepts a blocker that the simulation must go on past."""
     ids = list(filter(None, (caveat.narrower_id, caveat.code)))
     targets = skipped or [Target(obj.kind, obj.namespace or "", obj.name) for obj in caveat.objects]
-    acceptance = acceptance_of(ids, targets if caveat.weight == "unknown" else (), allowed, by_kind=bool(skipped))
+    is_by_object = caveat.weight == "unknown" or caveat.code in LOSSES
+    acceptance = acceptance_of(ids, targets if is_by_object else (), allowed, by_kind=bool(skipped))
     values = acceptance.values if caveat.may_change_answer else []
     return replace(caveat, accepted=acceptance.is_accepted, allow_values=values)
 

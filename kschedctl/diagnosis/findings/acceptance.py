@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+import shlex
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from kschedctl.errors import Place, UsageError
@@ -12,6 +13,8 @@ ONLY_AS_A_WHOLE: Final = frozenset(
     {"base-outdated", "larger-replacements", "long-wait", "not-fully-checked", "order-dependent", "under-way"}
 )
 """The checks that stop at their first example. Accepting its objects would hide the doubts about others."""
+LOSSES: Final = frozenset({"lost-by-change", "volume-deleted"})
+"""The checks whose failures can be accepted for one object too. They judge the end, so the simulation needs no say."""
 _MAX_NAMED_OBJECTS: Final = 3
 _KIND: Final = r"(?P<kind>[A-Za-z][A-Za-z0-9-]*)(?:\.(?P<group>[a-z0-9.-]+))?"
 _TARGET_FORMS: Final = (
@@ -72,6 +75,12 @@ def acceptance_of(
     is_spelled = all(Target.parse(str(target)) for target in remaining)
     values = [f"{ids[0]}={target}" for target in dict.fromkeys(remaining)]
     return Acceptance(False, values if is_spelled else [ids[0]])
+
+
+def accepting_options(caveat_id: str, objects: Iterable[tuple[str, str, str]]) -> str:
+    """Return the narrowest options that accept a finding about some objects, given by kind, namespace and name."""
+    values = acceptance_of([caveat_id], [Target(*obj) for obj in objects], ()).values
+    return " ".join(f"--allow-caveat {shlex.quote(value)}" for value in values)
 
 
 def values_for(caveat_id: str, obj: Target, allowed: Collection[str]) -> list[str]:

@@ -36,6 +36,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "dormant_workloads",
         "drains",
         "edits",
+        "end_losses",
         "expectations",
         "failures",
         "foreign_evictions",

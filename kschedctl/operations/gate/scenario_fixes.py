@@ -12,10 +12,12 @@ from kschedctl.diagnosis.advice.question import NO_BETTER, FailedSimulation, Fix
 from kschedctl.diagnosis.advice.sources.placement_steps import placement_steps
 from kschedctl.diagnosis.advice.trials import without_preemption
 from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.findings.acceptance import LOSSES
 from kschedctl.diagnosis.findings.checks.replacements import replacement_findings
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.gate.evaluation import CheckedRelease, Evaluation, caveats_of_trial
 from kschedctl.operations.gate.failed_trials import MAX_TRIALS, FailedLosses, disruption_simulations
+from kschedctl.operations.gate.last_guard import LastGuard
 from kschedctl.operations.gate.scenario_orders import release_question, without_trials
 from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.fixes.questions import Advice, failures_of_checks
@@ -50,6 +52,7 @@ def scenario_advice(scenario: Scenario, baseline: Baseline, evaluation: Evaluati
 
     # A blocker that these checks do not find comes from elsewhere, so no trial can show that it is gone.
     rechecked = {caveat.code for caveat in caveats_of(first, baseline.release)} if blockers else set()
+    rechecked |= LOSSES  # `caveats_of_trial` has them
     parts = (part for outcome in outcomes for violation in outcome.findings for part in violation.parts or [violation])
     reproduced = {(part.task.blocked.rule, str(part.workload)) for part in parts if part.task and part.task.blocked}
     stays_blocked = any(
@@ -111,6 +114,9 @@ def scenario_advice(scenario: Scenario, baseline: Baseline, evaluation: Evaluati
             placements = [] if simulations else placement_steps(failed, expectations, result.api_state)
             misplaced = frozenset(outcome.workload for outcome in failed if placements and outcome.workload)
             return FixOutcome(simulations, is_blocked=not simulations, options=placements, remaining=misplaced)
+        guard = LastGuard(baseline if result is first else changed)
+        if victims := guard.victims(result):
+            return FixOutcome([FailedSimulation(main, lambda pod: pod.workload in victims)])
         if result is first:
             return failures_of_checks(blockers, result)
         caveats = (caveat for caveat in caveats_of(result, trial.release) if caveat.code not in known)

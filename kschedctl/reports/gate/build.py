@@ -235,6 +235,7 @@ def _expectation_report(
 ) -> Expectation:
     # An excused caveat may be about one of the losses.
     is_relative = result.is_relative or bool(result.tolerance and excused_caveats)
+    qualified_title = result.qualified_title if result.passed else ""
     source = SourcePlace.of(scenario.locate_field("expectations", *result.field))
     return Expectation(
         rule=result.rule.value,
@@ -259,7 +260,7 @@ def _expectation_report(
         ),
         pinned_obstacles=list(map(named, result.pinned_obstacles)),
         pools=list(map(_checked_pool, result.pools)),
-        relative_title=result.relative_title if is_relative else "",
+        relative_title=result.relative_title if is_relative else qualified_title,
         warnings=list(result.warnings),
     )
 

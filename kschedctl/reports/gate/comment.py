@@ -149,9 +149,8 @@ def _expectation_table(scenario: ScenarioResult) -> list[Block]:
     for expectation in scenario.expectations:
         if not expectation.passed:
             rows.append(Row([Tone.NO, expectation.title]))
-        elif expectation.relative_title:
-            rows.append(Row([Tone.YES, expectation.relative_title]))
         else:
-            rows.append(Row([Tone.MIXED if expectation.excused else Tone.YES, expectation.title]))
+            is_only_no_worse = expectation.excused and not expectation.relative_title
+            rows.append(Row([Tone.MIXED if is_only_no_worse else Tone.YES, sentences.met_title(expectation)]))
     notes = [f"{sentences.outcome_text(scenario)}."]
     return [Table([Column(""), Column("expectation")], rows, "expectation", notes=notes)] if rows else []

@@ -170,8 +170,6 @@ def _checklist(scenario: ScenarioResult) -> Checklist:
         check_items.append(CheckItem(False, blocker.summary, [(blocker.message, place)]))
     for expectation in scenario.expectations:
         title = sentences.met_expectation_text(expectation)
-        if expectation.excused and not expectation.relative_title:
-            title = f"no worse than without this change: {title}"
         text = title if expectation.passed else f"expectation not met: {expectation.title}"
         findings = [
             (violation.message, sentences.place_text(scenario, violation.source)) for violation in expectation.findings

@@ -163,9 +163,16 @@ def coverage_sentences(scenario: ScenarioResult) -> Iterator[str]:
         )
 
 
+def met_title(expectation: Expectation) -> str:
+    """Return what a passed expectation has shown, which is less than its title if something was excused."""
+    if expectation.excused and not expectation.relative_title:
+        return f"no worse than without this change: {expectation.title}"
+    return expectation.relative_title or expectation.title
+
+
 def met_expectation_text(expectation: Expectation) -> str:
     """Return the title of an expectation, with the figure that comes closest to its limit."""
-    title = expectation.relative_title or expectation.title
+    title = met_title(expectation)
     if expectation.rule != "max-utilization":
         return title
     if not expectation.pools:

@@ -28,6 +28,8 @@ def with_default_expectations(
         expectations = replace(expectations, no_unread=True)
     if "noPreemption" not in stated:
         expectations = replace(expectations, no_preemption=True, tolerates_other_preemptors=True)
+    if stated.get("noPreemption") is not False and stated.get("schedulable") is not False:
+        expectations = replace(expectations, keeps_running_pods=True)
     if stated.get("schedulable") is True or _REPLACE_SCHEDULABLE.isdisjoint(stated):
         # Changes such as drains also concern pods outside the release.
         expectations = replace(expectations, schedulable=ALL if has_changes else MANIFEST_PODS)

@@ -143,6 +143,7 @@ class Expectations(Struct, frozen=True):
         max_utilization: The share of each resource that may be requested in a pool.
         tolerates_other_preemptors: Whether `no_preemption` is only the default. It then leaves out the already pending
             pods of other workloads, and in a comparison a restart that briefly preempts filler.
+        keeps_running_pods: Whether a gate fails if running pods end up without a node, whatever else is excused.
         grows_pending_workloads: Whether `growth` includes pending workloads, although the simulation ignores them.
     """
 
@@ -168,6 +169,7 @@ class Expectations(Struct, frozen=True):
     except_pinned: bool = False
     max_utilization: Mapping[str, UtilizationLimit] = field(default_factory=dict)
     tolerates_other_preemptors: bool = False
+    keeps_running_pods: bool = False
     grows_pending_workloads: bool = False
 
     @property
@@ -195,6 +197,7 @@ class Expectations(Struct, frozen=True):
             schedulable=(),
             no_preemption=False,
             tolerates_other_preemptors=False,
+            keeps_running_pods=False,
             no_unread=False,
             drainable=None,
         )

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.deletion import Deletion, Trigger
+from kschedctl.diagnosis.findings.acceptance import accepting_options
 from kschedctl.diagnosis.findings.checks.kinds import gap_findings
 from kschedctl.diagnosis.findings.deletion_words import safe_way, what_happens
 from kschedctl.diagnosis.findings.finding import Finding, Prominence, Weight, blocker_if
@@ -31,7 +32,7 @@ VOLUME_DELETED = register(
     Stage.APPLY,
     Weight.BLOCKER,
     "A bound PVC is [deleted](fixes.md#losses). It fails a gate if the release erases [data that is still "
-    "needed](gate.md#erased-data). Otherwise, it is a note that every report shows.",
+    "needed, or is not its own](gate.md#erased-data). Otherwise, it is a note that every report shows.",
     "the release deletes {}",
     "Keep the PVC, or first set the reclaim policy of its PV to Retain",
     prominence=Prominence.ALWAYS,
@@ -47,7 +48,7 @@ DELETED_BY_OWNER = register(
     "Make this change in two steps, so that nothing is deleted",
     prominence=Prominence.ALWAYS,
 )
-_POSSIBLE_DELETION = replace(VOLUME_DELETED, summary="the release may delete {}")
+POSSIBLE_DELETION = replace(VOLUME_DELETED, summary="the release may delete {}")
 _DELETION_NOTE = replace(VOLUME_DELETED, weight=Weight.NOTE, summary="", next_step="", can_change="both")
 _RECREATION_NOTE = replace(DELETED_BY_OWNER, weight=Weight.NOTE, summary="", next_step="")
 
@@ -63,11 +64,12 @@ def deleted_volumes(settled: SettledCluster) -> Iterator[Finding]:
 def _deletion_note(losses: Sequence[ChangeLoss]) -> Finding:
     clauses = list(loss_clauses(losses))
     return _DELETION_NOTE.finding(
-        clauses[0], map(_claim_key, losses), evidence=map(as_sentence, clauses[1:]), next_step=safeguard(losses)
+        clauses[0], map(claim_key, losses), evidence=map(as_sentence, clauses[1:]), next_step=safeguard(losses)
     )
 
 
-def _claim_key(loss: ChangeLoss) -> WorkloadKey:
+def claim_key(loss: ChangeLoss) -> WorkloadKey:
+    """Identify the PVC of a loss."""
     return WorkloadKey("PersistentVolumeClaim", *loss.name.split("/", 1))
 
 
@@ -96,22 +98,25 @@ def release_deletions(scenario: CheckedScenario) -> Iterator[Finding]:
 def _erased_data(erased: Sequence[ErasedClaim]) -> Finding:
     first = erased[0]
     losses = [claim.loss for claim in erased]
+    keys = list(map(claim_key, losses))
     clauses = list(loss_clauses(losses))
-    cause, step = _cause_and_step(first.cascade)
+    cause, step = cause_and_step(first.cascade)
     deletion = first.cascade and first.cascade.deletion
     if not step or (deletion and deletion.trigger is Trigger.SWITCHES_PRUNING):  # Pruning for certain saves no data.
         step = safeguard(losses)
     is_race = first.cascade is not None and not first.cascade.is_certain
-    return (_POSSIBLE_DELETION if is_race else VOLUME_DELETED).finding(
+    return (POSSIBLE_DELETION if is_race else VOLUME_DELETED).finding(
         clauses[0],
-        map(_claim_key, losses),
+        keys,
         weight=blocker_if(first.loss.kind is LossKind.DATA),
         evidence=map(as_sentence, filter(None, [cause, first.evidence, *clauses[1:]])),
-        next_step=step if is_race else f"{step}. To delete the data, pass --allow-caveat {VOLUME_DELETED.id}",
+        next_step=step
+        if is_race
+        else f"{step}. To delete the data, pass {accepting_options(VOLUME_DELETED.id, keys)}",
     )
 
 
-def _cause_and_step(cascade: Cascade | None) -> tuple[str, str]:
+def cause_and_step(cascade: Cascade | None) -> tuple[str, str]:
     """Say why a cascade starts, and how to make the change without it."""
     if cascade is None:
         return "", ""
@@ -125,9 +130,10 @@ def _cause_and_step(cascade: Cascade | None) -> tuple[str, str]:
 
 
 def _stopped_workloads(cascade: Cascade) -> Iterator[Finding]:
-    if not (keys := cascade.recreated_workloads):
+    keys = cascade.recreated_workloads
+    if not keys or (cascade.deletion and cascade.deletion.awaited_owner):  # The last guard fails for those.
         return
-    cause, step = _cause_and_step(cascade)
+    cause, step = cause_and_step(cascade)
     evidence = [as_sentence(cause)] if cause else []
     if cascade.is_certain and (lost := [key for key in keys if key in cascade.definitions]):
         text = f"{titles_of(lost)} would be deleted, with all pods"
