@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from typing import Final, TypeVar
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.text.phrases import lower_first
 from kschedctl.observer import Observer
 from kschedctl.reports.layout.document import DocumentContext
 from kschedctl.reports.model import Caveat, Report, SimulatedAnswer, VerdictName, worst_answer, worst_verdict
@@ -25,6 +26,7 @@ from .streams import use_utf8
 
 R = TypeVar("R")
 W = TypeVar("W")
+_FORMATS_WITHOUT_NOTES: Final = (Format.NAME, Format.PROMETHEUS)
 _TERMINAL_FORMATS: Final = (Format.TABLE, Format.WIDE)
 """Formats that follow the encoding of the terminal. All others are UTF-8."""
 _EXIT_CODES: Final = {"yes": ExitCode.YES, "no": ExitCode.NO, "unknown": ExitCode.FAILED}
@@ -131,6 +133,8 @@ class ReportedAnswers:
         if options.quiet or options.output not in _TERMINAL_FORMATS:
             self._print_unevaluated()
             self._print_doubts(is_quiet=options.quiet)
+        if options.output in _FORMATS_WITHOUT_NOTES and self.verdict != "no":
+            self._print_input_gaps()
         return _EXIT_CODES[self.verdict]
 
     def _print_unevaluated(self) -> None:
@@ -139,6 +143,11 @@ class ReportedAnswers:
             print_stderr(text, "error" if self.verdict == "unknown" else "warning")
         if messages and any(caveat.code == "kind-missing" for caveat in self._caveats):
             print_stderr("for a snapshot, `kschedctl snapshot rbac` prints the required permissions", "hint")
+
+    def _print_input_gaps(self) -> None:
+        for caveat in (caveat for caveat in self._caveats if caveat.code == "quotas-not-checked"):
+            print_stderr(caveat.message, "warning")
+            print_stderr(f"{lower_first(caveat.next_step)}: {' '.join(caveat.commands)}", "hint")
 
     def _print_doubts(self, *, is_quiet: bool) -> None:
         texts = []

@@ -134,6 +134,7 @@ class Diagnostic(Struct, frozen=True):
         leading_index: The position of the headline's workload among the blocked ones, if it names one.
         table: In an overview, the table between the headline and the evidence.
         closer_look: In an overview, what follows the steps.
+        warning_commands: The commands that the last of `warnings` asks for.
     """
 
     evidence: Sequence[str] = ()
@@ -149,6 +150,7 @@ class Diagnostic(Struct, frozen=True):
     leading_index: int | None = None
     table: Table | None = None
     closer_look: CloserLook | None = None
+    warning_commands: Sequence[str] = ()
 
     @property
     def unlisted_causes(self) -> list[Statement]:

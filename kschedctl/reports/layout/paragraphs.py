@@ -31,7 +31,7 @@ class Paragraph(Struct, frozen=True):
 
 def first_cause_passages(diagnostic: Diagnostic) -> list[list[Paragraph]]:
     """Return all that supports the headline, and every step for it. A passage is paragraphs that belong together."""
-    passages = [evidence_paragraphs(diagnostic.evidence, diagnostic.warnings)]
+    passages = [evidence_paragraphs(diagnostic.evidence, diagnostic)]
     passages += (step_paragraphs(step, "Or" if index else "Next step") for index, step in enumerate(diagnostic.steps))
     passages.append(list(closing_paragraphs(diagnostic)))
     return list(filter(None, passages))
@@ -63,9 +63,10 @@ def labeled_statements(diagnostic: Diagnostic) -> Iterator[tuple[str, Sequence[S
     yield NOTE, diagnostic.notes
 
 
-def evidence_paragraphs(evidence: Sequence[str], warnings: Sequence[str]) -> list[Paragraph]:
-    """Return the sentences below the headline."""
-    return [Paragraph(_joined(sentences)) for sentences in (evidence, warnings) if any(sentences)]
+def evidence_paragraphs(evidence: Sequence[str], diagnostic: Diagnostic) -> list[Paragraph]:
+    """Return what stands below the headline: as much `evidence` as there is room for, and all warnings."""
+    warnings = Paragraph(_joined(diagnostic.warnings), commands=diagnostic.warning_commands)
+    return [paragraph for paragraph in (Paragraph(_joined(evidence)), warnings) if paragraph.text]
 
 
 def step_paragraphs(step: NextStep, label: str = "Next step") -> list[Paragraph]:

@@ -58,7 +58,7 @@ def screen_passages(
     if limits.counts_findings:
         diagnostic = replace(diagnostic, steps=diagnostic.steps_in(ShownIn.EVERY_VIEW))
     passages = [
-        paragraphs.evidence_paragraphs(evidence, diagnostic.warnings),
+        paragraphs.evidence_paragraphs(evidence, diagnostic),
         list(_steps(diagnostic, width, limits.step_rows, wide_command)),
         list(_counts(diagnostic) if limits.counts_findings else _statements(diagnostic, limits)),
     ]

@@ -186,7 +186,9 @@ def _limits_to_try(document: ReportDocument, display: DisplayOptions) -> Sequenc
     diagnostic = document.diagnostic
     if diagnostic is None or diagnostic.table is None:
         return _LIMITS_FOR_TABLES if document.prefers_tables else _LIMITS
-    sentences = Diagnostic(diagnostic.evidence, diagnostic.warnings, table=diagnostic.table)
+    sentences = Diagnostic(
+        diagnostic.evidence, diagnostic.warnings, table=diagnostic.table, warning_commands=diagnostic.warning_commands
+    )
     above_step = replace(document, diagnostic=sentences, screen_blocks=(), header_line="", changes=())
     shortest = _LIMITS_FOR_OVERVIEWS[-1]._replace(counts_findings=_may_count_notes(document))
 
