@@ -10,6 +10,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 
 _T = TypeVar("_T")
 _RANK_BYTES: Final = 7
+Ties = tuple[TiePreference, ...]
 
 
 class LateDeletion(NamedTuple):
@@ -34,18 +35,22 @@ class EventOrder:
 
     Attributes:
         late_deletions: The choices that are made on purpose, and not by the seed.
+        ties: The score ties that are broken on purpose.
         read_count: How often the seed has been read. What reads it not once would go the same way with every seed.
     """
 
-    def __init__(self, seed: int = 0, late_deletions: tuple[LateDeletion, ...] = ()) -> None:
+    def __init__(self, seed: int = 0, late_deletions: tuple[LateDeletion, ...] = (), ties: Ties = ()) -> None:
         self._seed = seed
         self.late_deletions = late_deletions
+        self.ties = ties
         self._last: set[tuple[object, ...]] = {late.workload for late in late_deletions}
         self._last.update((name,) for late in late_deletions for name in late.pods)
         self.read_count = 0
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, EventOrder) and (self._seed, self._last) == (other._seed, other._last)
+        if not isinstance(other, EventOrder):
+            return False
+        return (self._seed, self._last, self.ties) == (other._seed, other._last, other.ties)
 
     def __hash__(self) -> int:
         return hash(self._seed)
@@ -53,9 +58,9 @@ class EventOrder:
     def __repr__(self) -> str:
         return f"EventOrder(seed={self._seed})"
 
-    def __reduce__(self) -> tuple[type[EventOrder], tuple[int, tuple[LateDeletion, ...]]]:
+    def __reduce__(self) -> tuple[type[EventOrder], tuple[int, tuple[LateDeletion, ...], Ties]]:
         # This counts as a read, because the copy's reads are not seen here.
-        return EventOrder, (self.seed, self.late_deletions)
+        return EventOrder, (self.seed, self.late_deletions, self.ties)
 
     @property
     def was_read(self) -> bool:

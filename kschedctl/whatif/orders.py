@@ -1,4 +1,4 @@
-"""Repeat a tight simulation in other orders of events, and compare the results.
+"""Repeat a simulation that may have been lucky in other orders of events, and compare the results.
 
 A real cluster applies, evicts and schedules concurrently. One simulation shows only one of its possible courses.
 """
@@ -20,7 +20,7 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel.forks import forked_map
 from kschedctl.simulation.controllers.kueue import admission_of
-from kschedctl.simulation.order import EventOrder, LateDeletion
+from kschedctl.simulation.order import EventOrder, LateDeletion, Ties
 from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
@@ -56,6 +56,7 @@ class Course(Struct, frozen=True):
         is_roomy: Whether the pools that took pods still have much free capacity.
         is_uniform: Whether its pods are equivalent and ignore each other, so that as many fit wherever each goes.
         late_deletions: What one of the other orders does on purpose, since a rollout needs particular old pods gone.
+        worst_ties: What others of them do on purpose, since the question is about where pods land.
     """
 
     may_differ: bool
@@ -65,13 +66,14 @@ class Course(Struct, frozen=True):
     is_roomy: bool = False
     is_uniform: bool = False
     late_deletions: tuple[LateDeletion, ...] = ()
+    worst_ties: Sequence[Ties] = ()
 
     @classmethod
-    def of(cls, result: SimulationResult, *, passes: bool) -> Course:
+    def of(cls, result: SimulationResult, *, passes: bool, worst_ties: Sequence[Ties] = ()) -> Course:
         """Sum up a result that was simulated with `measures_slack`."""
         meter = result.simulator.informer.meter
         has_races = result.api_state.order.was_read
-        may_differ = is_worth_repeating(result, passes=passes)
+        may_differ = bool(worst_ties) or is_worth_repeating(result, passes=passes)
         return cls(
             may_differ,
             has_races,
@@ -80,6 +82,7 @@ class Course(Struct, frozen=True):
             is_roomy=may_differ and result.is_roomy,
             is_uniform=may_differ and not has_races and _has_only_equivalent_pods(result),
             late_deletions=late_deletions(result) if may_differ and passes else (),
+            worst_ties=worst_ties,
         )
 
 
@@ -93,6 +96,9 @@ class Question(Struct, frozen=True):
         passed: Its course in the order of the input, if it is already known to pass there.
         setup_cycles: The scheduling cycles of the release or changes that `run` must repeat first.
         reads_placement: Whether `problem` depends on which nodes the pods get, and not only on how many get one.
+        worst_ties: Returns the ties that could turn a result into a failure however much room there is. Each gets
+            an order.
+        advice: Returns what to do about a result that fails although its pods have nodes.
         failed: The nodes or zones that `run` fails, if it is the trial of a loss.
         observer: Receives the progress of the repeats, if one takes long.
         is_confirmed: Whether it has passed `compare_orders` before, so that only the budget is left to charge.
@@ -104,6 +110,8 @@ class Question(Struct, frozen=True):
     passed: Course | None = None
     setup_cycles: int = 0
     reads_placement: bool = False
+    worst_ties: Callable[[SimulationResult], Sequence[Ties]] = lambda _: ()
+    advice: Callable[[SimulationResult], str] = lambda _: ""
     failed: tuple[str, ...] = ()
     observer: Observer = SILENT
     is_confirmed: bool = False
@@ -133,6 +141,12 @@ class OrderComparison(Struct, frozen=True):
     failed_orders: list[EventOrder]
     failure: Attempt
     spare_runs: int
+
+    @property
+    def advice(self) -> str:
+        """What to do if the failure is about where pods land. More capacity is no repair for that."""
+        result = self.failure.result
+        return self.question.advice(result) if result is not None and result.succeeds else ""
 
 
 def describe_failure(result: SimulationResult) -> str:
@@ -218,13 +232,14 @@ def compare_orders(
     If a verdict rests on the result, pass a `budget` and report its cuts.
     """
     first_problem = question.problem(first) if first else ""
-    course = Course.of(first, passes=not first_problem) if first else question.passed
+    ties = question.worst_ties(first) if first and not first_problem else ()
+    course = Course.of(first, passes=not first_problem, worst_ties=ties) if first else question.passed
     if not (can_repeat(session, options, spec) and course and course.may_differ):
         return None
     if not (spec.order.was_read or course.has_races or _varies_ties(options)):
         return None  # nothing raced, so each order would repeat the first one step by step
     budget = budget or OrderBudget(options.orders)
-    default = default_orders(has_evictions=course.has_evictions)
+    default = default_orders(has_evictions=course.has_evictions) + len(course.worst_ties)
     cycles = question.setup_cycles + _run_cycles(course, session)
     is_proven = course.is_uniform and not (question.setup_cycles or question.reads_placement)
     if is_proven and not budget.affords(default, cycles):
@@ -265,12 +280,16 @@ def compare_orders(
 
 
 def _other_orders(options: SchedulingOptions, count: int, course: Course) -> list[EventOrder]:
-    """Return the orders after the first. The last in which pods arrive by workload gets the late deletions."""
-    orders = [numbered_order(options, number) for number in range(1, count)]
+    """Return the orders after the first. The last in which pods arrive by workload gets the late deletions.
+
+    Up to half of them differ from the order of the input only in their ties.
+    """
+    worst_ties = course.worst_ties[: count // 2]
+    orders = [numbered_order(options, number) for number in range(1, count - len(worst_ties))]
     if course.late_deletions and orders:
         index = max((index for index, order in enumerate(orders) if order.seed % 2), default=0)
         orders[index] = EventOrder(orders[index].seed, course.late_deletions)
-    return orders
+    return [*(EventOrder(ties=ties) for ties in worst_ties), *orders]
 
 
 def default_orders(*, has_evictions: bool) -> int:
@@ -327,9 +346,9 @@ def in_order(fork: Simulator, number: int) -> Iterator[None]:
 
 def options_for_order(options: SchedulingOptions, order: EventOrder) -> SchedulingOptions:
     """Let an order also choose among tied nodes."""
-    if not (order.seed and _varies_ties(options)):
+    if not ((order.seed or order.ties) and _varies_ties(options)):
         return options
-    preferences = tuple(late.ties for late in order.late_deletions)
+    preferences = (*order.ties, *(late.ties for late in order.late_deletions))
     return replace(options, tie_break=TieBreak.RANDOM, seed=order.seed, tie_preferences=preferences)
 
 

@@ -14,13 +14,14 @@ from kschedctl.operations.shared.orders import OpenOrder, repeat_question
 from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.baseline import only_own_violations
-from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.comparison import Comparison
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import Expectations
+from kschedctl.whatif.scenarios.worst_ties import worst_ties
 from kschedctl.whatif.simulate import SimulationResult
 
 _USAGE_RULES = (ExpectationRule.HEADROOM, ExpectationRule.MAX_UTILIZATION)
@@ -101,14 +102,14 @@ def release_question(
     direct_expectations = without_trials(expectations)
     passes = all(outcome.passed for outcome in outcomes)
 
-    def violations(result: SimulationResult) -> dict[object, str]:
+    def violations(result: SimulationResult) -> dict[object, Violation]:
         order_inputs = replace(inputs, spec=result.spec)
         results = check_expectations(direct_expectations, result, manifest_set, order_inputs)
         if comparison is not None and any(each.findings and each.rule in _USAGE_RULES for each in results):
             mark = comparison.with_result(result).marked
             results = [only_own_violations(mark(each)) if each.rule in _USAGE_RULES else each for each in results]
         return {
-            (each.title, violation.workload): violation.message
+            (each.title, violation.workload): violation
             for each in results
             for violation in each.findings
             if comparison is None or not comparison.lets_pass(violation)
@@ -116,14 +117,28 @@ def release_question(
 
     first_violations = cache(partial(violations, first))
 
-    def problem(result: SimulationResult) -> str:
+    def own_violation(result: SimulationResult) -> Violation | None:
         # What the scenario passes in spite of, because the base revision has it too, fails no other order either.
         tolerated = first_violations() if passes else {}
         result_violations = first_violations() if result is first else violations(result)
-        return next((message for key, message in result_violations.items() if key not in tolerated), "")
+        return next((violation for key, violation in result_violations.items() if key not in tolerated), None)
+
+    def problem(result: SimulationResult) -> str:
+        return violation.message if (violation := own_violation(result)) else ""
+
+    def advice(result: SimulationResult) -> str:
+        violation = own_violation(result)
+        if violation is None or violation.wording is None:
+            return ""
+        return violation.wording.advice if violation.depends_on_placement and violation.workload else ""
 
     placement_rules = {rule for rule, definition in expectation_types().items() if definition.reads_placement}
-    return Question(problem=problem, reads_placement=any(outcome.rule in placement_rules for outcome in outcomes))
+    return Question(
+        problem=problem,
+        reads_placement=any(outcome.rule in placement_rules for outcome in outcomes),
+        worst_ties=partial(worst_ties, expectations, outcomes),
+        advice=advice,
+    )
 
 
 def _repeat_trials(

@@ -146,7 +146,9 @@ class OpenOrder(Struct, frozen=True):
     @property
     def has_search(self) -> bool:
         """Whether a fix is wanted, and runs are left to test one."""
-        return self.options.fixes and bool(self.comparison.spare_runs) and self.comparison.failure.result is not None
+        comparison = self.comparison
+        can_test = bool(comparison.spare_runs) and comparison.failure.result is not None
+        return self.options.fixes and can_test and not comparison.advice
 
 
 class OrderFix(Struct, frozen=True):

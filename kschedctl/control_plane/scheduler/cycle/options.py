@@ -40,7 +40,8 @@ class TiePreference(NamedTuple):
     """The pods of one controller take these nodes if they can, and other pods leave them, among equal scores."""
 
     namespace: str
-    controller: str
+    controller: str | None
+    """None stands for the bare pods of the namespace."""
     nodes: frozenset[str]
 
 

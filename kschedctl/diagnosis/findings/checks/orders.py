@@ -65,6 +65,9 @@ POD_MAY_RETURN = register(
 )
 
 _MAX_NAMED_FAILURES: Final = 3
+_ALLOW_OR_RULE_OUT: Final = (
+    "Allow for that outcome in the scenario's expectations, or change the release to rule it out"
+)
 _CORDON: Final = Taint(key=CORDON_TAINT, effect="NoSchedule")
 
 
@@ -103,7 +106,7 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
         message = f"depending on timing, {tally}"
         next_step = "" if comparison.spare_runs else f"Run this again with --orders {total} to search for a fix"
         if not lacks_pods:
-            next_step = "Allow for that outcome in the scenario's expectations, or change the release to rule it out"
+            next_step = comparison.advice or _ALLOW_OR_RULE_OUT
     if repeats.fix:
         next_step = as_sentence(repeats.fix).removesuffix(".")
     workloads = {tracked_pod.workload for tracked_pod in failure.result.unscheduled} if failure.result else ()
