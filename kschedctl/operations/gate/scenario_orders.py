@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cache, partial
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
@@ -23,6 +23,9 @@ from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.scenarios.worst_ties import worst_ties
 from kschedctl.whatif.simulate import SimulationResult
+
+if TYPE_CHECKING:
+    from kschedctl.operations.gate.last_guard import LastGuard
 
 _USAGE_RULES = (ExpectationRule.HEADROOM, ExpectationRule.MAX_UTILIZATION)
 
@@ -55,6 +58,7 @@ def repeat_scenario(
     first: SimulationResult,
     outcomes: Sequence[ExpectationResult],
     comparison: Comparison | None = None,
+    guard: LastGuard | None = None,
 ) -> ScenarioRepeats:
     """Repeat the release, and the drains that the cluster came through narrowly.
 
@@ -64,7 +68,7 @@ def repeat_scenario(
     session = inputs.base_session
     options = inputs.options
     passes = all(outcome.passed for outcome in outcomes)
-    question = release_question(inputs, expectations, manifest_set, first, outcomes, comparison)
+    question = release_question(inputs, expectations, manifest_set, first, outcomes, comparison, guard)
     repeats = []
     open_orders = []
     if passes or question.problem(first):
@@ -97,6 +101,7 @@ def release_question(
     first: SimulationResult,
     outcomes: Sequence[ExpectationResult],
     comparison: Comparison | None,
+    guard: LastGuard | None = None,
 ) -> Question:
     """Return the question whether the release meets the expectations that need no trials, in any order of events."""
     direct_expectations = without_trials(expectations)
@@ -124,7 +129,9 @@ def release_question(
         return next((violation for key, violation in result_violations.items() if key not in tolerated), None)
 
     def problem(result: SimulationResult) -> str:
-        return violation.message if (violation := own_violation(result)) else ""
+        if violation := own_violation(result):
+            return violation.message
+        return guard.problem(result) if guard else ""
 
     def advice(result: SimulationResult) -> str:
         violation = own_violation(result)

@@ -125,10 +125,12 @@ def prune(api_state: ApiState, manifests: Iterable[TopLevel]) -> None:
         controller = manifest.metadata.controller
         if controller and user_facing_key(manifest) != workload_key(manifest):  # it stands for a custom resource
             delete_custom_resource(api_state, Owner.of(controller, manifest.namespace), is_graceful=True)
-        elif isinstance(live_object, Namespace):
+        elif isinstance(manifest, Namespace):
             workloads = [obj for obj in _workloads(api_state) if obj.namespace == name]
             _delete(api_state, workloads)
-            _delete(api_state, [*(pod for pod in api_state.pods_in(name) if not pod.is_terminating), live_object])
+            pods = [pod for pod in api_state.pods_in(name) if not pod.is_terminating]
+            _delete(api_state, [*pods, live_object or manifest])
+            api_state.deleted_objects.setdefault(key_of(manifest), manifest)  # the input may lack Namespaces
         elif live_object is not None:
             _delete(api_state, [live_object])
         elif isinstance(manifest, Ec2NodeClass):  # many exports have only the NodePools that need it
