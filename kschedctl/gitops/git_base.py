@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import shlex
@@ -25,6 +26,10 @@ _READ_ONLY_SETTINGS: Final = (
 )
 """Otherwise, even a temporary index runs hooks, writes into `.git`, downloads files or lacks them."""
 _VARIABLES: Final = {"GIT_TERMINAL_PROMPT": "0", "GIT_NO_LAZY_FETCH": "1", "GIT_LFS_SKIP_SMUDGE": "1", "LC_ALL": "C"}
+_FULL_DISK: Final = re.compile(
+    r"No space left on device|quota exceeded|Out of diskspace|unable to write (file|new.index)", re.IGNORECASE
+)
+"""Git gives no reason if it can create a file, but not fill it."""
 _SUBMODULE_MODE: Final = "160000"
 _MAX_ENTRIES_PER_CALL: Final = 100
 
@@ -202,7 +207,10 @@ class GitCheckout:
         except subprocess.TimeoutExpired:
             raise ProgramTimeoutError(f"git {arguments[0]} did not finish within {self._timeout:g}s") from None
         if process.returncode:
-            raise GitError(_reason(process.stderr.decode(errors="replace")) or f"git {arguments[0]} failed")
+            output = process.stderr.decode(errors="replace")
+            if _FULL_DISK.search(output):  # not a GitError, which callers take for a lack in the checkout
+                raise OSError(errno.ENOSPC, f"the disk seems to be full; git says: {_reason(output)}")
+            raise GitError(_reason(output) or f"git {arguments[0]} failed")
         return os.fsdecode(process.stdout)
 
 

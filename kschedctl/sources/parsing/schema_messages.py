@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 Schema = Mapping[str, Any]
 _SIMILARITY_CUTOFF = 0.6
+_UNUSUAL_CHARACTER = re.compile(r"[^-A-Za-z0-9_.]")
+_MAX_MISFITS = 3
 _TYPE_DESCRIPTIONS = {
     "object": "a mapping",
     "array": "a list",
@@ -77,7 +79,7 @@ class SchemaMessages:
             case "maxItems" if schema["maxItems"]:
                 yield path, f"expected at most {schema['maxItems']} entries, got {len(actual_value)}"
             case _:
-                actual_text = _describe_value(actual_value) + _quoting_hint(error)
+                actual_text = _describe_value(actual_value) + _quoting_hint(error) + _character_hint(error)
                 yield path, f"expected {self.describe_expected(schema)}, got {actual_text}"
 
     def describe_expected(self, schema: Schema) -> str:
@@ -161,3 +163,13 @@ def _quoting_hint(error: ValidationError) -> str:
         return "; write it without quotes"
     needs_quotes = isinstance(value, int | float) and not isinstance(value, bool) and schema.get("type") == "string"
     return "; put quotes around it" if needs_quotes and re.search(schema.get("pattern", ""), str(value)) else ""
+
+
+def _character_hint(error: ValidationError) -> str:
+    """Name the characters that alone keep a string from matching its pattern, such as a letter with an accent."""
+    schema, value = _schema_and_value(error)
+    if error.validator != "pattern":
+        return ""
+    misfits = [f'"{character}"' for character in dict.fromkeys(_UNUSUAL_CHARACTER.findall(value))]
+    is_cause = misfits and re.search(schema["pattern"], _UNUSUAL_CHARACTER.sub("a", value))
+    return f"; it cannot contain {join_with_or(misfits[:_MAX_MISFITS])}" if is_cause else ""

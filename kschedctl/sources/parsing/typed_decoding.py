@@ -16,6 +16,7 @@ import msgspec
 from msgspec import Struct, inspect
 
 from kschedctl.sources.parsing.line_map import FieldPath
+from kschedctl.sources.parsing.pasted_text import odd_space_in
 
 _T = TypeVar("_T")
 _WHOLE_NUMBER = re.compile(r"[+-]?[0-9]+")
@@ -166,7 +167,8 @@ def describe(raw_value: Any) -> str:
             return f"the number {raw_value}"
         case str():
             text = raw_value if len(raw_value) <= _MAX_QUOTED_LENGTH else raw_value[:_MAX_QUOTED_LENGTH] + "…"
-            return f'the string "{text}"'
+            odd_space = odd_space_in(raw_value)
+            return f'the string "{text}"' + (f", which has {odd_space}" if odd_space else "")
         case Mapping():
             return "a mapping"
         case _:

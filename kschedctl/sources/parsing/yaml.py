@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Iterator
 from typing import Any
 
@@ -20,6 +21,7 @@ from kschedctl.sources.parsing.object_limits import (
     is_guarded,
     resembles_object,
 )
+from kschedctl.sources.parsing.pasted_text import FENCE_HINT, ODD_SPACE, SPACE_HINT, is_code_fence, odd_space_in
 from kschedctl.sources.parsing.untyped_data import TOO_DEEP_MESSAGE
 from kschedctl.sources.parsing.yaml_builder import (
     FatalYamlError,
@@ -41,6 +43,7 @@ _BLANK = re.compile(rb"%b(?:[ \t]*+%b\r?(?:\n|\Z))*+" % (OPTIONAL_MARK, _COMMENT
 _OUTPUT_START = re.compile(rb"^(?=%b(?:apiVersion:|\{))" % OPTIONAL_MARK, re.MULTILINE)
 _DIRECTIVE = re.compile(rb"^%", re.MULTILINE)
 _TAB_INDENT = re.compile(rb"[ ]*\t")
+_ODD_SEPARATOR = re.compile(rf"(^ *|[-:\"'\]}}]){ODD_SPACE.pattern}")
 
 
 class InvalidYamlError(YAMLError):
@@ -184,7 +187,7 @@ def _parse_documents(
 
 
 def _syntax_problem(error: YAMLError, document_bytes: bytes, first_line: int) -> YamlProblem:
-    """Describe a parser error in one line, naming tab indentation if that is the cause."""
+    """Describe a parser error in one line, naming a tab or a remnant of pasting if that is the cause."""
     if isinstance(error, ReaderError):
         offset, message = find_utf8_error(document_bytes) or (int(error.position), f"not YAML: {error.reason}")
         return YamlProblem(first_line + document_bytes.count(b"\n", 0, offset), message)
@@ -195,11 +198,36 @@ def _syntax_problem(error: YAMLError, document_bytes: bytes, first_line: int) ->
         return YamlProblem(first_line + offset, "a tab indents this line; YAML allows spaces only")
     if "nesting depth" in str(error.problem):
         return YamlProblem(first_line + offset, TOO_DEEP_MESSAGE)
+    if problem := _pasting_problem(document_bytes, offset, first_line):
+        return problem
     context = f"{error.context}: " if error.context else ""
     context_line = error.context_mark.line if error.context_mark is not None else offset
     starts_earlier = context_line < offset and "block" not in context
     start_line_hint = f" (it starts on line {first_line + context_line})" if starts_earlier else ""
     return YamlProblem(first_line + offset, f"not YAML: {context}{error.problem}{start_line_hint}")
+
+
+def _pasting_problem(document_bytes: bytes, error_offset: int, first_line: int) -> YamlProblem | None:
+    """Find a code fence or an odd space up to the zero-based line of an error. The parser may stop well after it."""
+    text = document_bytes[: _start_of_line(document_bytes, error_offset + 1)].decode(errors="replace")
+    lines = text.removeprefix("\ufeff").split("\n")
+    for offset, line in enumerate(lines):
+        if is_code_fence(line.lstrip() if offset == error_offset else line):  # a block scalar may hold one
+            return YamlProblem(first_line + offset, "this line is a code fence of Markdown, not YAML", FENCE_HINT)
+    # One in a value is harmless, so it is the cause only if the parser gets further with ordinary spaces.
+    offsets = [offset for offset, line in enumerate(lines) if _ODD_SEPARATOR.search(line)]
+    if not (offsets and _parses_beyond(ODD_SPACE.sub(" ", text), error_offset)):
+        return None
+    return YamlProblem(first_line + offsets[-1], f"this line has {odd_space_in(lines[offsets[-1]])}", SPACE_HINT)
+
+
+def _parses_beyond(text: str, offset: int) -> bool:
+    try:
+        deque(events(text.encode()), maxlen=0)
+    except YAMLError as error:
+        mark = error.problem_mark if isinstance(error, MarkedYAMLError) else None
+        return mark is not None and mark.line > offset
+    return True
 
 
 def _start_of_line(yaml_bytes: bytes, line: int) -> int:

@@ -21,6 +21,7 @@ from kschedctl.objects.pod_volumes import EphemeralVolumeSource
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.parsing.field_types import ContainerKind, FieldType, field_types
 from kschedctl.sources.parsing.line_map import FieldPath, path_text
+from kschedctl.sources.parsing.pasted_text import odd_space_in
 
 _Type = type[KubeObject]
 
@@ -127,6 +128,8 @@ def _field_info(field: FieldType) -> _Field:
 
 def _unknown_field_hint(field_name: str, ancestors: tuple[tuple[_Type, FieldPath], ...]) -> str | None:
     """Suggest a similarly named sibling, or a field with this name elsewhere in the object."""
+    if odd_space := odd_space_in(field_name):
+        return f"it has {odd_space}, so type its spaces again"
     sibling_fields = _known_fields_of(ancestors[-1][0])
     if (typo_match := _closest_field_name(field_name, sibling_fields, _TYPO_CUTOFF)) is not None:
         return f'did you mean "{typo_match}"?'

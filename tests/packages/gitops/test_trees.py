@@ -4,13 +4,15 @@ import hashlib
 import os
 import shlex
 import shutil
+import subprocess
 import tempfile
 from pathlib import Path
 
 import pytest
 
-from kschedctl.gitops import programs
+from kschedctl.gitops import git_base, programs
 from kschedctl.gitops.git_base import GitCheckout
+from kschedctl.gitops.processes import run_process
 from kschedctl.gitops.scratch import scratch_directory
 from kschedctl.gitops.tracing import changed_files
 from kschedctl.gitops.trees import Tree
@@ -188,6 +190,29 @@ def test_failed_copy_keeps_the_verdict(monkeypatch):
     result = gate()
 
     assert (result.exit_code, result.stderr.count("No space left")) == (1, 1)
+
+
+@pytest.mark.parametrize(
+    ("output", "is_full"),
+    [
+        (b"error: unable to write file /tmp/base/apps/web.yaml", True),
+        (b"fatal: cannot create directory at '/tmp/base/apps': No space left on device", True),
+        (b"fatal: sha1 file '/tmp/index.lock' write error. Out of diskspace", True),
+        (b"error: unable to read sha1 file of apps/web.yaml", False),
+    ],
+)
+def test_full_disk_is_not_taken_for_a_missing_commit(monkeypatch, output, is_full):
+    def run(command, *arguments):
+        if "checkout-index" in command:
+            return subprocess.CompletedProcess(command, 1, b"", output)
+        return run_process(command, *arguments)
+
+    write_pull_request(BASE, {"apps/web.yaml": LARGE})
+    monkeypatch.setattr(git_base, "run_process", run)
+
+    result = gate()
+
+    assert (result.exit_code, "TMPDIR" in result.stderr, "fetch" in result.stderr) == (2, is_full, not is_full)
 
 
 def test_second_interruption_leaves_no_files(monkeypatch):

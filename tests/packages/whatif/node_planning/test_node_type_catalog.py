@@ -62,6 +62,11 @@ def test_catalogue_without_prices_costs_one_per_node(tmp_path):
             id="no number",
         ),
         pytest.param(
+            HEAD + "shapes:\n- {name: général xl, like: n1}\n",
+            'got the string "général xl"; it cannot contain "é" or " "',
+            id="accent",
+        ),
+        pytest.param(
             HEAD + "shapes:\n- name: a\n",
             "line 4: shapes[0]: expected exactly one of like, file or node",
             id="no model",
