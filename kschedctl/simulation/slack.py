@@ -84,9 +84,10 @@ class SlackMeter:
         self._placements[pod_class.index, *domain] = pod_class, row, sample
 
     def _has_no_rival(self, tracked_pod: TrackedPod | None, cluster: ClusterState, row: int) -> bool:
-        """Return whether it is a DaemonSet pod that is first on a new node, as it then is in every order.
+        """Return whether it is a DaemonSet pod that is first on a new node, as it then is in every simulated order.
 
-        A pod of higher priority overtakes it in the queue, and could take that node in another order.
+        A pod of higher priority overtakes it in the queue, and could take that node in another order. A real pod may
+        also be created too late, which no order shows; `whatif/scale_up/daemon_set_slots.py` tries that.
         """
         if tracked_pod is None or tracked_pod.origin is not PodOrigin.DAEMON or self._has_rivals:
             return False

@@ -103,3 +103,10 @@ def small_nodes(autoscaler, *tolerations, **fields):
     """Return a node with room for 3 pods beside that of a log shipper, and an autoscaler."""
     only_node = node("g1", gpus=0, pods=4)
     return [only_node, *autoscaler([only_node], 5), *running(daemon_set("logs", *tolerations, **fields), "g1")]
+
+
+def with_backlog(autoscaler, count, *tolerations, **fields):
+    """Return `small_nodes` with a full node, and pods that are pending."""
+    bound = [m.pod(f"bound-{index}", m.pod_spec(100, nodeName="g1")) for index in range(3)]
+    pending = [m.pod(f"job-{index}", m.pod_spec(100)) for index in range(count)]
+    return [*small_nodes(autoscaler, *tolerations, **fields), *bound, *pending]

@@ -28,10 +28,14 @@ from kschedctl.simulation.session import Session
 from kschedctl.whatif.simulate import SimulationResult
 
 
-def crowded_out_pods(result: SimulationResult) -> Iterator[TrackedPod]:
+def crowded_out_pods(result: SimulationResult, *, only_by_present_pods: bool = False) -> Iterator[TrackedPod]:
     """Yield the DaemonSet pods whose place on a new node the waiting pods can take.
 
     Of each kind of node, the one that has the most of those pods is tried.
+
+    Args:
+        result: The simulation.
+        only_by_present_pods: Whether to count only the pods that are pending in the input and part of the question.
     """
     api_state = result.api_state
     launched_names = {new_node.node.name for new_node in api_state.scale_up.nodes}
@@ -47,6 +51,8 @@ def crowded_out_pods(result: SimulationResult) -> Iterator[TrackedPod]:
         for task in (*on_new_nodes, *(task for task in tasks if task.pending and task.blocked is None))
         if not is_daemon_set_pod(task.pod) and (task.was_pending or launched_names)
     ]
+    if only_by_present_pods:
+        waiting = [task for task in waiting if task.was_pending and not api_state.background.includes(task)]
     waiting_by_node = group_pairs((task.node, task) for task in waiting)
     daemon_pods_by_node = group_pairs((task.node, task) for task in on_new_nodes if is_daemon_set_pod(task.pod))
     nodes = (api_state.find(Node, name) for name in waiting_by_node if name in daemon_pods_by_node and name)

@@ -251,6 +251,43 @@ def test_waiting_pods_can_take_the_slot_of_a_daemon_set(autoscaler):
     assert not report["blocked"]
 
 
+@pytest.mark.parametrize("command", ["simulate --autoscale", "simulate --no-autoscale --add-node like=g1=2"])
+@pytest.mark.parametrize(
+    ("cluster", "expected"),
+    [
+        pytest.param(a.with_backlog(cluster_autoscaler, 4), "unknown", id="they can fill a node"),
+        pytest.param(a.with_backlog(cluster_autoscaler, 3), "yes", id="room for all"),
+        pytest.param(a.with_backlog(cluster_autoscaler, 4, a.NOT_READY), "yes", id="created early"),
+        pytest.param(
+            a.with_backlog(cluster_autoscaler, 4, priorityClassName="system-node-critical"), "yes", id="preempts"
+        ),
+    ],
+)
+def test_pending_pods_that_can_take_the_slot_of_a_daemon_set_are_a_doubt(command, cluster, expected):
+    report = answer(command, cluster)
+
+    assert (report["verdict"], codes(report).get("daemonset-slot-at-risk", "yes")) == (expected, expected)
+
+
+@pytest.mark.parametrize(("cpu", "weight"), [(10, "note"), (20, "unknown")])
+def test_slot_is_a_doubt_if_the_release_changes_the_daemon_set(cpu, weight):
+    release = [a.model(9, gpus=0), a.daemon_set("logs", cpu=cpu)]
+
+    report = answer("simulate --autoscale", a.small_nodes(cluster_autoscaler), release)
+
+    assert codes(report)["daemonset-slot-at-risk"] == weight
+
+
+@pytest.mark.parametrize("command", ["plan --catalogue catalogue.yaml", "gate"])
+def test_slot_is_no_doubt_in_a_plan_or_for_the_pods_of_others(command):
+    catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": [{"name": "s", "like": "g1"}]}
+    Path("catalogue.yaml").write_text(json.dumps(catalogue))
+
+    report = answer(command, a.with_backlog(cluster_autoscaler, 4), [a.model(1, gpus=0)] if command == "gate" else [])
+
+    assert report["verdict"] == "yes"
+
+
 @pytest.mark.parametrize(
     ("cluster", "workload"),
     [

@@ -306,6 +306,7 @@ CASES["new-node-not-ready"] = {
     "node that is still starting": (NOTHING, Case("drain a1 --replace", [*UPGRADED, never_ready_node("a2", 5)])),
 }
 CASES["daemonset-slot-at-risk"] = {
+    "pending pods": (UNKNOWN, Case("simulate --autoscale", a.with_backlog(cluster_autoscaler, 4))),
     "two new nodes": (NOTE, simulate([web(9)], options="--autoscale", nodes=a.small_nodes(cluster_autoscaler))),
     "room for all": (NOTHING, simulate([web(6)], options="--autoscale", nodes=a.small_nodes(cluster_autoscaler))),
 }

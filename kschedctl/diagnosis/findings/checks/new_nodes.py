@@ -18,7 +18,7 @@ from kschedctl.diagnosis.findings.subjects import (
     SettledCluster,
     UpgradedPools,
 )
-from kschedctl.diagnosis.findings.wording import kubectl_on, titles_of
+from kschedctl.diagnosis.findings.wording import agreeing, kubectl_on, titles_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodeClaim
@@ -31,6 +31,7 @@ from kschedctl.simulation.nodes.agents.evidence import AgentEvidence
 from kschedctl.simulation.nodes.agents.needs import is_needed_by_tracked, pods_without_driver
 from kschedctl.simulation.nodes.agents.new_nodes import lacks_of_copy
 from kschedctl.simulation.nodes.failed_boots import failed_boots, failing_condition, is_unregistered
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.simulation.recorded.records import Records, loaded_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.state.added_nodes import Lack
@@ -63,8 +64,13 @@ NEW_NODE_NOT_READY = register(
 DAEMONSET_SLOT_AT_RISK = register(
     "daemonset-slot-at-risk",
     Stage.SCHEDULE,
-    Weight.NOTE,
-    "Waiting pods can fill a new node before the pod of a DaemonSet that cannot preempt them is created.",
+    Weight.UNKNOWN,
+    "Waiting pods can fill a new node before the pod of a DaemonSet that cannot preempt them is created. Uncertain "
+    "only if those pods are already pending or the change rolls out that DaemonSet, and not in a plan or a drain.",
+    "{} may get no pod on a new node",
+    "Give the DaemonSet a PriorityClass above that of the waiting pods",
+    can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 
@@ -211,13 +217,26 @@ def _finding(message: str, lack: Lack, weight: Weight) -> Finding:
 
 @runs_on(SettledCluster)
 def slots_of_daemon_sets(settled: SettledCluster) -> Iterator[Finding]:
-    """Warn of a race that nearly every cluster has, and that therefore does not change the verdict."""
-    if not settled.result.api_state.added_nodes:
+    """Report the race for a new node.
+
+    Nearly every cluster can lose it in some scale-up. So it is a doubt only if the question is about one of its
+    sides: the DaemonSet, or pods that already wait. A plan or a count goes on to a further question, whose answer is
+    the same whoever wins.
+    """
+    result = settled.result
+    if not (result.api_state.added_nodes and (keys := {pod.workload for pod in crowded_out_pods(result)})):
         return
-    if keys := sorted({pod.workload for pod in crowded_out_pods(settled.result)}):
-        yield DAEMONSET_SLOT_AT_RISK.finding(
-            f"{titles_of(keys)} may get no pod on a new node, because waiting pods can fill the node first",
-            keys,
-            evidence=["Its pod is created only once the node is ready, and cannot preempt them."],
-            next_step=f"Give {'it' if len(keys) == 1 else 'them'} a PriorityClass above that of the waiting pods",
-        )
+    doubted = set[WorkloadKey]()
+    if not (settled.further.changes or settled.is_preparation):
+        doubted.update(pod.workload for pod in crowded_out_pods(result, only_by_present_pods=True))
+        doubted.update(keys.intersection(pod.workload for pod in result.tasks if pod.origin is PodOrigin.NEW))
+    for group, weight in ((doubted, Weight.UNKNOWN), (keys - doubted, Weight.NOTE)):
+        if group:
+            yield DAEMONSET_SLOT_AT_RISK.finding(
+                f"{titles_of(sorted(group))} may get no pod on a new node, because waiting pods can fill the node "
+                "first",
+                sorted(group),
+                weight=weight,
+                evidence=["Its pod is created only once the node is ready, and cannot preempt them."],
+                next_step=f"Give {agreeing(group, 'it', 'them')} a PriorityClass above that of the waiting pods",
+            )
