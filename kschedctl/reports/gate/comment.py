@@ -11,6 +11,7 @@ from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.reports.gate import sentences
 from kschedctl.reports.gate.document import frame, summary_table
 from kschedctl.reports.gate.impact_tables import pool_table, workload_table
+from kschedctl.reports.gate.memory_limits import is_memory_limit, riskiest_first
 from kschedctl.reports.gate.model import ChangedField, ChangedWorkload, Gate, ScenarioResult
 from kschedctl.reports.gate.shown_patch import shown_patch
 from kschedctl.reports.gate.subject import with_gate_diagnostic
@@ -82,9 +83,10 @@ def _blocks(report: Gate) -> Iterator[Block]:
         blocks: list[Block] = []
         if (impact := scenario.impact) is not None and impact not in shown_impacts:
             shown_impacts.append(impact)
-            blocks += [_workload_table(impact.workloads, max_workloads)] if impact.workloads else []
+            workloads = riskiest_first(impact.workloads)
+            blocks += [_workload_table(workloads, max_workloads)] if workloads else []
             blocks += [pool_table(scenario, {OutputMedium.MARKDOWN: _MAX_VISIBLE})] if impact.pools else []
-            if other_workloads := impact.workloads[max_workloads:]:
+            if other_workloads := workloads[max_workloads:]:
                 table = _workload_table(other_workloads, _MAX_FOLDED)
                 blocks.append(Section(plural(len(other_workloads), "more workload"), [table], is_folded=True))
         blocks += _facts(sentences.scope_rows(scenario), shown_rows, _MAX_VISIBLE)
@@ -101,7 +103,7 @@ def _workload_table(workloads: Sequence[ChangedWorkload], max_rows: int) -> Tabl
     """Add the fields that the change edits, and apart from them those in which the cluster has drifted."""
     table = workload_table(workloads, {OutputMedium.MARKDOWN: max_rows})
     texts_by_title = {
-        "changed fields": [_fields_text(map(_change_text, change.fields)) for change in workloads],
+        "changed fields": [_changes_text(change.fields) for change in workloads],
         "drift, not from this change": [_fields_text(map(_drift_text, change.drift)) for change in workloads],
     }
     for title, texts in texts_by_title.items():
@@ -111,8 +113,13 @@ def _workload_table(workloads: Sequence[ChangedWorkload], max_rows: int) -> Tabl
     return table
 
 
-def _fields_text(texts: Iterable[str]) -> str:
-    return _clipped(format_names(list(texts), _MAX_FIELDS), _MAX_ROW_LENGTH)
+def _changes_text(changes: Sequence[ChangedField]) -> str:
+    """No memory limit is only counted."""
+    return _fields_text(map(_change_text, changes), max(_MAX_FIELDS, sum(map(is_memory_limit, changes))))
+
+
+def _fields_text(texts: Iterable[str], max_fields: int = _MAX_FIELDS) -> str:
+    return _clipped(format_names(list(texts), max_fields), _MAX_ROW_LENGTH)
 
 
 def _change_text(change: ChangedField) -> str:
