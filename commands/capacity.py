@@ -50,7 +50,7 @@ kschedctl capacity pod.yaml --target 20 --shape like=n4
 """
 _REPLICAS = "replicas"
 _PROPORTION_PATTERN = re.compile(r"[1-9][0-9]{0,3}", re.ASCII)
-_RATE_PATTERN = re.compile(r"\+?(\d{1,6}(?:\.\d{1,2})?) ?%", re.ASCII)
+_RATE_PATTERN = re.compile(r"\+?(\d{1,6}(?:\.\d{1,6})?) ?%", re.ASCII)
 
 
 class TargetOptions(Struct, frozen=True):
@@ -209,7 +209,7 @@ def _parse_rate(argument_text: str) -> float:
 
     match = _RATE_PATTERN.fullmatch(argument_text)
     if match is None or not 0 < float(match[1]) <= MAX_RATE:
-        hint = f"Use the growth per month, above 0% and at most {MAX_RATE}%, such as 6%."
+        hint = f"Use the growth per month, such as 6%: above 0%, at most {MAX_RATE}%, and with at most six decimals."
         raise UsageError(f"invalid --rate {argument_text!r}", hint=hint)
     return float(match[1])
 

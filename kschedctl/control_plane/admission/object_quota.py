@@ -59,11 +59,15 @@ class ObjectUsage:
             _add_usage_delta(added_usage, obj, self.get(type(obj), obj.name))
         shortages = []
         for name in sorted(added_usage.keys() & quota.spec.hard.keys()):
-            used = self._current_usage.get(name, ZERO) + self._usage_outside_input(quota, name)
+            used = self.used(quota, name)
             hard = parse_quantity(quota.spec.hard[name])
             if added_usage[name] > ZERO and used + added_usage[name] > hard:
                 shortages.append(QuotaShortage(name, hard, used, added_usage[name]))
         return shortages
+
+    def used(self, quota: ResourceQuota, name: str) -> Quantity:
+        """Return the usage of one entry. `status.used` also covers objects that are missing from the input."""
+        return self._current_usage.get(name, ZERO) + self._usage_outside_input(quota, name)
 
     def _usage_outside_input(self, quota: ResourceQuota, name: str) -> Quantity:
         return max(ZERO, parse_quantity(quota.status.used.get(name, "0")) - self._initial_usage.get(name, ZERO))
@@ -78,13 +82,13 @@ def recorded_room(quota: ResourceQuota, name: str) -> int | None:
 
 
 def _add_usage_delta(totals: dict[str, Quantity], new_object: TopLevel | None, old_object: TopLevel | None) -> None:
-    for name, amount in _object_usage(new_object).items():
+    for name, amount in object_usage(new_object).items():
         totals[name] = totals.get(name, ZERO) + amount
-    for name, amount in _object_usage(old_object).items():
+    for name, amount in object_usage(old_object).items():
         totals[name] = totals.get(name, ZERO) - amount
 
 
-def _object_usage(obj: TopLevel | None) -> dict[str, Quantity]:
+def object_usage(obj: TopLevel | None) -> dict[str, Quantity]:
     """Follow upstream's object count and PVC evaluators."""
     if obj is None or (kind := KIND_BY_TYPE.get(type(obj))) is None or not kind.namespaced:
         return {}

@@ -11,7 +11,7 @@ The result is a `kschedctl.reports.overview.model.CapacityOverview`, the model t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import BinaryIO, Final
 
@@ -23,7 +23,7 @@ from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads
 from kschedctl.diagnosis.findings.checks.cluster_input import missing_pod_findings
 from kschedctl.diagnosis.findings.checks.cuts import cut_findings
 from kschedctl.diagnosis.findings.checks.decisions import NO_REQUESTS
-from kschedctl.diagnosis.findings.checks.growth import GROWTH_COVERS_LITTLE, overshoot_findings
+from kschedctl.diagnosis.findings.checks.growth import GROWTH_COVERS_LITTLE
 from kschedctl.diagnosis.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.diagnosis.findings.required_kinds import Effects
@@ -48,15 +48,18 @@ from kschedctl.reports.overview.build import (
     trend_report,
     with_pool_figures,
 )
+from kschedctl.reports.overview.can_grow import can_grow
 from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend, Growth, PoolNodeLoss
+from kschedctl.reports.overview.runway import DateKind, dates_to_try
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.reports.wording.set_aside import SetAside
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.sources.snapshots.input_time import input_time
-from kschedctl.whatif.changes.growth import Grow, GrowingWorkload, overshoots, stores_without_disks
+from kschedctl.whatif.changes.growth import Grow, stores_without_disks
+from kschedctl.whatif.growth.months import Months, tried_months
 from kschedctl.whatif.growth.placeholders import is_placeholder_task
 from kschedctl.whatif.growth.pools import MAX_ROOM_PERCENT, MIN_GROWING_SHARE, grown_share, pools_of, share_text
-from kschedctl.whatif.growth.search import GrowthFigures, GrowthObstacle, GrowthSearch
+from kschedctl.whatif.growth.search import GrowthFigures, GrowthSearch
 from kschedctl.whatif.growth.seen_rate import check_rate
 from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
 from kschedctl.whatif.growth.usable_nodes import UsableNodes
@@ -154,9 +157,6 @@ def _overview(
         )
     if growth and growth.percent:
         caveats += (caveat_of(finding, cluster.allowed_caveats) for finding in cut_findings(search.budget.cuts))
-    if growth and growth.obstacle:
-        notes = _rounding_notes(search.workloads, growth.obstacle)
-        caveats += (caveat_of(finding, cluster.allowed_caveats) for finding in notes)
     counted_nodes = {name for pool in pools for name in pool.nodes}
     other_nodes = [node for node in simulator.api_state.nodes if node.name not in counted_nodes]
     report = CapacityOverview(
@@ -191,7 +191,8 @@ def _overview(
         lacks_pods=bool(missing_pod_findings(cluster.input)),
     )
     doubts = (caveat_of(finding, cluster.allowed_caveats) for finding in _overstated_growth(report))
-    report = with_pool_figures(replace(report, cluster=with_caveats(report.cluster, *doubts)))
+    report = replace(report, cluster=with_caveats(report.cluster, *doubts))
+    report = with_pool_figures(report, _tried_dates(report, search, figures))
     obstacle = growth.obstacle if growth and not growth.percent else None
     failed_growth = [Grow(max(obstacle.percent, 1), selection)] if obstacle else []
     simulated = SimulatedQuestion(
@@ -205,19 +206,27 @@ def _overview(
     return DiagnosedQuestion(prepared, simulated, lambda _: report)
 
 
+def _tried_dates(
+    report: CapacityOverview, search: GrowthSearch[BlockedWorkload], figures: GrowthFigures[BlockedWorkload]
+) -> dict[str, dict[DateKind, Months]]:
+    """Simulate the months of each pool. The budget goes first to when pools are full, and to the soonest of those."""
+    if report.rate is None:
+        return {}
+    trials = []
+    for pool in report.pools:
+        if (figure := can_grow(report, pool)) and (growth := figures.pools.get(pool.pool)):
+            gaps = {"full": growth.room_gap, "earlier-limit": growth.today_gap, "spare-node": growth.node_loss_gap}
+            trials += ((pool.pool, kind, gaps[kind]) for kind in dates_to_try(report, pool, figure))
+    dates: dict[str, dict[DateKind, Months]] = {}
+    for name, kind, gap in sorted(trials, key=lambda trial: (trial[1] != "full", trial[2].failing)):
+        dates.setdefault(name, {})[kind] = tried_months(search, gap, report.rate)
+    return dates
+
+
 def _growth_after_node_loss(figures: GrowthFigures[BlockedWorkload], losses: Iterable[PoolNodeLoss]) -> Growth | None:
     if failed := failed_loss_growth(*losses):
         return failed
     return growth_report(figures.after_node_loss) if figures.after_node_loss else None
-
-
-def _rounding_notes(
-    workloads: Sequence[GrowingWorkload], obstacle: GrowthObstacle[BlockedWorkload]
-) -> Iterator[Finding]:
-    """Say if the growth that fails was clearly larger than its percentage, in the pool in which it fails."""
-    pools = {workload.size.pool for workload in workloads if workload.size and workload.key == obstacle.workloads[0]}
-    own = [overshoot for overshoot in overshoots(workloads, obstacle.percent) if overshoot.pool in pools]
-    return overshoot_findings(own, is_limit=True)
 
 
 def _overstated_growth(report: CapacityOverview) -> Iterator[Finding]:

@@ -44,7 +44,8 @@ def with_diagnostic(
     doubts = ranked_doubts(answer.caveats, doubted, lacks_resources=lacks_resources)
     notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat in doubts)]
     losses = [note for note in notes if note.is_loss]
-    readings = [note for note in notes if note.prominence is Prominence.WITH_RESULT]
+    needs_action = answer.simulated != "yes" or has_blocker or subject.adds_nodes
+    readings = [note for note in notes if note.prominence is Prominence.WITH_RESULT and needs_action]
     notes = [note for note in notes if note not in (*losses, *readings)]
     if answer.simulated in ("no", "error") or has_blocker:
         headline, diagnostic = _no(subject, answer, doubts, notes)

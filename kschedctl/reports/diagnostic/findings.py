@@ -59,7 +59,7 @@ def _rank(doubt: Caveat) -> tuple[bool, ...]:
 
 def is_background(note: Caveat) -> bool:
     """Return whether a note can be left to `-o wide`."""
-    return note.prominence is Prominence.BACKGROUND and not note.may_change_answer
+    return note.prominence in (Prominence.BACKGROUND, Prominence.WITH_RESULT) and not note.may_change_answer
 
 
 def allow_flags(caveats: Iterable[Caveat]) -> str:

@@ -109,6 +109,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
             verdict does not count them.
         autoscale_hint: The sentence that points to --autoscale, unless the next step does.
         is_qualified: Whether a yes gets `!` in place of a check mark.
+        adds_nodes: Whether a yes rests on nodes that the cluster does not have yet.
         is_observed: Whether `result` only states what the input has, so that no doubt applies to it.
         allows_for_missing_pods: Whether a yes still means something if the input lacks pods.
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
@@ -130,6 +131,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     uncounted_nodes: str = ""
     autoscale_hint: str = ""
     is_qualified: bool = False
+    adds_nodes: bool = False
     is_observed: bool = False
     allows_for_missing_pods: bool = False
     steps: Sequence[Offer] = ()

@@ -30,7 +30,7 @@ from kschedctl.reports.overview.model import (
     UsableRoom,
     WorkloadTrend,
 )
-from kschedctl.reports.overview.runway import pool_runway
+from kschedctl.reports.overview.runway import TriedDates, pool_runway
 from kschedctl.reports.simulate.model import Load
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
 from kschedctl.simulation.session import Session
@@ -185,11 +185,11 @@ def _room_report(room: MeasuredRoom | None) -> UsableRoom | None:
     )
 
 
-def with_pool_figures(report: CapacityOverview) -> CapacityOverview:
-    """Add what follows from the rest of a report: each pool's leading figure, and its dates."""
+def with_pool_figures(report: CapacityOverview, dates: Mapping[str, TriedDates]) -> CapacityOverview:
+    """Add what follows from the rest of a report: each pool's leading figure, and its `dates`."""
     pools = [replace(pool, can_grow=can_grow(report, pool)) for pool in report.pools]
     if rate := report.rate:
-        pools = [replace(pool, runway=pool_runway(report, pool, rate)) for pool in pools]
+        pools = [replace(pool, runway=pool_runway(report, pool, rate, dates.get(pool.pool, {}))) for pool in pools]
     since = replace(report.since, rates=[]) if report.since and report.lacks_pods else report.since
     return replace(report, pools=pools, since=since)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from kschedctl.objects.text.units import format_total
 from kschedctl.reports.layout.charts import Chart, PoolChart, ShareChange, StackedBars
@@ -16,9 +17,17 @@ from kschedctl.reports.overview.pool_wording import (
     pool_name,
     resource_title,
 )
-from kschedctl.reports.overview.runway import MAX_MONTHS
 from kschedctl.reports.overview.runway_wording import by_date, full_cell
+from kschedctl.whatif.growth.months import MAX_MONTHS
 from kschedctl.whatif.growth.pools import share_text
+
+_MONTH_SERIES: Final = (
+    ("has a spare node", Tone.YES),
+    ("fits, without a spare node", Tone.MIXED),
+    ("fits, perhaps without a spare node", Tone.MIXED),
+    ("full", Tone.NO),
+    ("not known", Tone.PLAIN),
+)
 
 
 def key_figures(report: CapacityOverview) -> list[KeyFigure]:
@@ -66,14 +75,21 @@ def _runway_chart(report: CapacityOverview) -> Iterator[StackedBars]:
     for pool in by_date(report):
         if pool.runway is None or pool.runway.full.no_date in ("partial-input", "unknown"):
             continue
-        full = _drawn_months(pool.runway.full)
-        spare = min(_drawn_months(pool.runway.spare_node), full)
-        bars.append((pool_name(pool), [spare, full - spare, MAX_MONTHS - full]))
-        captions.append(f"{'full in ' * (pool.runway.full.no_date != 'no-limit')}{full_cell(pool.runway.full)}")
+        deadline = pool.runway.full
+        full = _drawn_months(deadline)
+        spare_node = pool.runway.spare_node
+        spare = min(_drawn_months(spare_node), full)
+        # Beyond a lower bound, the next month may well be like the last.
+        untried = full - spare if spare_node.at_least or spare_node.no_date == "unknown" else 0
+        later = [0, MAX_MONTHS - full] if deadline.at_least else [MAX_MONTHS - full, 0]
+        bars.append((pool_name(pool), [spare, full - spare - untried, untried, *later]))
+        captions.append(f"{'full in ' * (deadline.no_date != 'no-limit')}{full_cell(deadline)}")
     if bars:
         title = f"The next {MAX_MONTHS} months, at {report.rate:g}% growth a month"
-        series = ["has a spare node", "fits, without a spare node", "full"]
-        yield StackedBars(title, series, bars, [Tone.YES, Tone.MIXED, Tone.NO], captions)
+        drawn = [index for index in range(len(_MONTH_SERIES)) if any(months[index] for _, months in bars)]
+        series = [_MONTH_SERIES[index] for index in drawn]
+        bars = [(name, [months[index] for index in drawn]) for name, months in bars]
+        yield StackedBars(title, [name for name, _ in series], bars, [tone for _, tone in series], captions)
 
 
 def _drawn_months(deadline: Deadline) -> int:

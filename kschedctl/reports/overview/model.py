@@ -94,7 +94,8 @@ class Deadline(ReportObject, frozen=True, kw_only=True):
     """How long something lasts at the `rate`."""
 
     months: Annotated[int | None, doc("Whole months from the time of the input, rounded down. At most 12.")]
-    estimated: Annotated[bool, doc("Whether the growth behind them is an estimate.")] = False
+    estimated: Annotated[bool, doc("Whether they, or `over-a-year`, are an estimate that was not simulated.")] = False
+    at_least: Annotated[bool, doc("Whether that month fits, but the next one is not known to fail.")] = False
     no_date: Annotated[NoDate | None, doc("Why `months` is null.")] = None
 
 
@@ -102,6 +103,7 @@ class EarlierLimit(ReportObject, frozen=True, kw_only=True):
     """What stops a workload before its pool is full, such as a quota or the maximum of an HPA."""
 
     months: Annotated[int, doc("Whole months until then, rounded down.")]
+    at_least: Annotated[bool, doc("Whether that month fits, but the next one is not known to fail.")] = False
     workload: NamedObject
     type: Annotated[str, doc("The cause, such as QuotaExceeded or MaxReplicas. `growth.limit` has the details.")]
     reason: Annotated[str, doc("The cause in words.")]

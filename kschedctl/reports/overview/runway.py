@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from math import ceil, floor, inf, log1p
-from typing import Final, NamedTuple
+from collections.abc import Iterator, Mapping
+from math import ceil, inf
+from typing import Final, Literal, NamedTuple
 
 from kschedctl.reports.overview.model import (
     CanGrow,
@@ -15,44 +16,60 @@ from kschedctl.reports.overview.model import (
     PoolOverview,
     PoolRunway,
 )
+from kschedctl.whatif.growth.months import MAX_MONTHS, Months, growth_after, months_until
 
-MAX_MONTHS: Final = 12
 PLANNED_MONTHS: Final = 3
+
+DateKind = Literal["full", "earlier-limit", "spare-node"]
+TriedDates = Mapping[DateKind, Months]
 
 
 class Extent(NamedTuple):
-    """A growth in percent. If it `is_open`, more may fit."""
+    """A growth in percent. If it `is_open`, more may fit. If it `is_simulated`, so can its months be."""
 
     percent: float
     is_estimate: bool = False
     is_open: bool = False
+    is_simulated: bool = False
 
 
 def planned_growth(rate: float) -> int:
     """Return the growth of the next three months in percent, rounded up."""
-    return ceil(round(100 * ((1 + rate / 100) ** PLANNED_MONTHS - 1), 6))
+    return ceil(growth_after(PLANNED_MONTHS, rate))
 
 
-def months_until(percent: float, rate: float) -> int:
-    """Return the whole months for which a growth lasts."""
-    return floor(round(log1p(percent / 100) / log1p(rate / 100), 9))
+def dates_to_try(report: CapacityOverview, pool: PoolOverview, figure: CanGrow) -> Iterator[DateKind]:
+    """Yield the dates of a pool that a simulation can show. The others are estimates from its room or its limit."""
+    if report.lacks_pods:
+        return
+    full = full_extent(report, pool, figure)
+    if full.is_simulated:
+        yield "full"
+    if pool.growth and _has_own_limit(pool.growth) and (pool.growth.percent or 0) <= full.percent:
+        yield "earlier-limit"
+    if (spare := _spare_node_extent(pool, figure, full)) and spare.is_simulated:
+        yield "spare-node"
 
 
-def pool_runway(report: CapacityOverview, pool: PoolOverview, rate: float) -> PoolRunway | None:
+def pool_runway(report: CapacityOverview, pool: PoolOverview, rate: float, tried: TriedDates) -> PoolRunway | None:
     """Return the dates of a pool that has `can_grow`. None if it has nothing that could grow."""
     if (figure := pool.can_grow) is None:
         return None
     if report.lacks_pods:
         return PoolRunway(full=_no_date("partial-input"), spare_node=_no_date("partial-input"))
-    full = full_extent(report, pool, figure)
-    spare = _spare_node_extent(pool, figure, full)
-    if spare is None:
+    extent = full_extent(report, pool, figure)
+    full = _tried_deadline(tried["full"]) if "full" in tried else _estimated_deadline(extent, rate)
+    if (spare := _spare_node_extent(pool, figure, extent)) is None:
         has_failed = pool.movable_loss is not None and pool.movable_loss.survives is False
         spare_node = _no_date("none-today" if has_failed else "unknown")
+    elif "spare-node" in tried:
+        spare_node = _tried_deadline(tried["spare-node"])
     else:
-        spare_node = _deadline(spare, rate)
+        spare_node = _estimated_deadline(spare, rate)
     return PoolRunway(
-        full=_deadline(full, rate), spare_node=spare_node, earlier_limit=_earlier_limit(pool, full, rate)
+        full=full,
+        spare_node=_no_later_than(spare_node, full),
+        earlier_limit=_earlier_limit(pool, tried["earlier-limit"]) if "earlier-limit" in tried else None,
     )
 
 
@@ -61,10 +78,10 @@ def full_extent(report: CapacityOverview, pool: PoolOverview, figure: CanGrow) -
     factor = pool.autoscaler_limit.factor if pool.autoscaler_limit else 1
     if factor == inf:
         return Extent(inf)
-    extent = Extent(figure.percent, figure.estimated, figure.at_least)
+    extent = Extent(figure.percent, figure.estimated, figure.at_least, is_simulated=not figure.from_room)
     if _has_own_limit(pool.growth) and not figure.from_room:
         if pool.growth_until_full is not None:
-            extent = Extent(max(pool.growth_until_full, figure.percent), is_estimate=True)
+            extent = Extent(max(pool.growth_until_full, figure.percent), is_estimate=True, is_simulated=True)
         elif pool.request_growth:  # it is about today's nodes
             return Extent(max(_scaled(pool.request_growth.percent, factor), figure.percent), is_estimate=True)
         else:
@@ -88,12 +105,14 @@ def _spare_node_extent(pool: PoolOverview, figure: CanGrow, full: Extent) -> Ext
         return Extent(figure.with_spare_node, is_estimate=True)
     if _has_own_limit(safe) and not (safe.limit and safe.limit.lost_node):  # no node loss has failed yet
         return _without_one_node(full, most_nodes, figure.with_spare_node)
-    return Extent(figure.with_spare_node, safe.estimated, safe.limit is None)
+    return Extent(figure.with_spare_node, safe.estimated, safe.limit is None, is_simulated=True)
 
 
 def _without_one_node(full: Extent, nodes: float, known: int) -> Extent:
     """Estimate the growth that fills all nodes but one. At least the `known` growth has passed a simulation."""
-    return full._replace(percent=max(_scaled(full.percent, 1 - 1 / nodes), known), is_estimate=True)
+    return full._replace(
+        percent=max(_scaled(full.percent, 1 - 1 / nodes), known), is_estimate=True, is_simulated=False
+    )
 
 
 def _scaled(percent: float, factor: float) -> float:
@@ -105,23 +124,40 @@ def _has_own_limit(growth: Growth | None) -> bool:
     return growth is not None and growth.limit is not None and not growth.limit.is_shortage
 
 
-def _earlier_limit(pool: PoolOverview, full: Extent, rate: float) -> EarlierLimit | None:
-    growth = pool.growth
-    if not (growth and growth.limit and _has_own_limit(growth)) or (percent := growth.percent or 0) > full.percent:
+def _earlier_limit(pool: PoolOverview, months: Months) -> EarlierLimit | None:
+    if not (pool.growth and (limit := pool.growth.limit)) or months.last > MAX_MONTHS:
         return None
-    if (months := months_until(percent, rate)) > MAX_MONTHS:
-        return None
-    first = growth.limit.first
-    reason = first.cause.reason or growth.limit.fact
-    return EarlierLimit(months=months, workload=first.workload, type=first.cause.type, reason=reason)
+    return EarlierLimit(
+        months=months.last,
+        at_least=not months.is_exact,
+        workload=limit.first.workload,
+        type=limit.first.cause.type,
+        reason=limit.first.cause.reason or limit.fact,
+    )
 
 
-def _deadline(extent: Extent, rate: float) -> Deadline:
+def _tried_deadline(months: Months) -> Deadline:
+    if months.last > MAX_MONTHS:
+        return _no_date("over-a-year")
+    if not (months.last or months.is_exact):
+        return _no_date("unknown")
+    return Deadline(months=months.last, at_least=not months.is_exact)
+
+
+def _estimated_deadline(extent: Extent, rate: float) -> Deadline:
     if extent.percent == inf:
         return _no_date("no-limit")
     if (months := months_until(extent.percent, rate)) > MAX_MONTHS:
-        return _no_date("over-a-year")
-    return _no_date("unknown") if extent.is_open else Deadline(months=months, estimated=extent.is_estimate)
+        return Deadline(months=None, estimated=True, no_date="over-a-year")
+    return _no_date("unknown") if extent.is_open else Deadline(months=months, estimated=True)
+
+
+def _no_later_than(spare_node: Deadline, full: Deadline) -> Deadline:
+    """Keep a pool from having a spare node for longer than it has room."""
+    months = MAX_MONTHS + 1 if spare_node.no_date == "over-a-year" else spare_node.months
+    if months is None or full.months is None or full.at_least or months <= full.months:
+        return spare_node
+    return Deadline(months=full.months, estimated=True)
 
 
 def _no_date(reason: NoDate) -> Deadline:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Final
 
@@ -16,8 +16,9 @@ from kschedctl.reports.overview.model import (
     PoolOverview,
 )
 from kschedctl.reports.overview.pool_wording import pool_name, pool_title
-from kschedctl.reports.overview.runway import PLANNED_MONTHS, full_extent, months_until
+from kschedctl.reports.overview.runway import PLANNED_MONTHS, full_extent
 from kschedctl.reports.wording.sentences import join_names
+from kschedctl.whatif.growth.months import months_until
 from kschedctl.whatif.growth.seen_rate import MIN_DAYS, NoTrend, SeenRate
 
 _NO_DATES: Final[Mapping[NoDate, str]] = {
@@ -39,8 +40,10 @@ _MAX_LIMITS: Final = 2
 def full_cell(deadline: Deadline) -> str:
     """Say when a pool is full, for a table."""
     if deadline.months is None:
-        return _NO_DATES[deadline.no_date or "unknown"]
-    return f"{'~' * deadline.estimated}{plural(deadline.months, 'month')}" if deadline.months else "under a month"
+        return "over ~1 year" if deadline.estimated else _NO_DATES[deadline.no_date or "unknown"]
+    if not deadline.months:
+        return "under ~1 month" if deadline.estimated else "under a month"
+    return f"{'at least ' * deadline.at_least}{'~' * deadline.estimated}{plural(deadline.months, 'month')}"
 
 
 def spare_node_cell(deadline: Deadline) -> str:
@@ -49,8 +52,10 @@ def spare_node_cell(deadline: Deadline) -> str:
     return f"{'for ' * has_duration}{full_cell(deadline)}"
 
 
-def _when(months: int) -> str:
-    return f"in about {plural(months, 'month')}" if months else "in under a month"
+def _when(date: Deadline | EarlierLimit) -> str:
+    if date.at_least:
+        return f"in {plural(date.months, 'month')} at the earliest" if date.months else "at an unknown date"
+    return f"in about {plural(date.months, 'month')}" if date.months else "in under a month"
 
 
 def by_date(report: CapacityOverview) -> list[PoolOverview]:
@@ -70,10 +75,11 @@ def _earlier_limits(report: CapacityOverview) -> list[EarlierLimit]:
 
 
 def runs_out_soon(report: CapacityOverview) -> bool:
-    """Return whether anything runs out within the months that the step plans for."""
+    """Return whether anything may run out within the months that the step plans for."""
     runways = [pool.runway for pool in report.pools if pool.runway]
     dates = [own for runway in runways for own in (runway.full, runway.spare_node, runway.earlier_limit) if own]
-    return any(date.months is not None and date.months < PLANNED_MONTHS for date in dates)
+    is_unknown = any(runway.full.no_date == "unknown" for runway in runways)
+    return is_unknown or any(date.months is not None and date.months < PLANNED_MONTHS for date in dates)
 
 
 def runway_headline(report: CapacityOverview) -> str:
@@ -82,10 +88,16 @@ def runway_headline(report: CapacityOverview) -> str:
     if not dated or report.lacks_pods:
         return ""
     pool, first = dated[0]
+    unknown = [other for other, deadline in dated if deadline.no_date == "unknown"]
     if first.months is not None:
-        clause = f"{lower_first(pool_title(report, pool))} is full {_when(first.months)}"
-    elif any(deadline.no_date == "unknown" for _, deadline in dated):
-        clause = "no pool is known to be full within a year"
+        verb = "may be" if first.estimated else "is"
+        clause = f"{lower_first(pool_title(report, pool))} {verb} full {_when(first)}"
+        if unknown:
+            clause += f", and {_unknown_dates(report, unknown)}"
+    elif unknown:
+        clause = _unknown_dates(report, unknown)
+    elif any(deadline.estimated for _, deadline in dated):
+        clause = "no pool is expected to be full within a year"
     else:
         clause = "no pool is full within a year"
     for limit in _earlier_limits(report)[:1]:
@@ -94,8 +106,14 @@ def runway_headline(report: CapacityOverview) -> str:
     return f"At {report.rate:g}% a month, {clause}"
 
 
+def _unknown_dates(report: CapacityOverview, pools: Sequence[PoolOverview]) -> str:
+    if pools[1:]:
+        return f"it is unknown when pools {join_names(list(map(pool_name, pools)), 2)} are full"
+    return f"it is unknown when {lower_first(pool_title(report, pools[0]))} is full"
+
+
 def _limit_clause(limit: EarlierLimit) -> str:
-    return f"{short_name(limit.workload)} {_LIMIT_NAMES.get(limit.type, 'is blocked')} {_when(limit.months)}"
+    return f"{short_name(limit.workload)} {_LIMIT_NAMES.get(limit.type, 'is blocked')} {_when(limit)}"
 
 
 def runway_sentences(report: CapacityOverview) -> Iterator[str]:
@@ -111,7 +129,7 @@ def runway_sentences(report: CapacityOverview) -> Iterator[str]:
     stated = report.growth.limit if report.growth and report.simulated_answer() == "no" else None
     limits = [limit for limit in _earlier_limits(report) if not (stated and limit.workload == stated.first.workload)]
     for limit in limits[:_MAX_LIMITS]:
-        yield as_sentence(f"{_when(limit.months)}, {short_name(limit.workload)} cannot grow further: {limit.reason}")
+        yield as_sentence(f"{_when(limit)}, {short_name(limit.workload)} cannot grow further: {limit.reason}")
 
 
 def offered_rate(report: CapacityOverview) -> SeenRate | None:

@@ -86,6 +86,7 @@ def plan_subject(report: NodePlan) -> ScreenSubject:
         or report.set_aside != SetAside()
         or any(pool_warnings(report))
         or estimated_growth(report) is not None,
+        adds_nodes=bool(report.nodes),
         steps=list(_steps(report)),
     )
     return with_new_nodes_subject(subject, report.cluster)

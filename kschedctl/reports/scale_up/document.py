@@ -32,6 +32,7 @@ def with_new_nodes_subject(subject: ScreenSubject, cluster: ClusterSummary) -> S
         result=f"{subject.result} after {clause}",
         short_result=subject.short_result and f"{subject.short_result} after {clause}",
         evidence=[sentences.assumed_launch(report), *subject.evidence],
+        adds_nodes=True,
     )
 
 

@@ -39,7 +39,7 @@ from kschedctl.simulation.volumes.volume_topology import ImmediateVolumes
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import InstanceTypeFile
-    from kschedctl.control_plane.workloads.right_sizing import RightSizing
+    from kschedctl.control_plane.workloads.right_sizing import ResizeRemark, RightSizing
     from kschedctl.objects.apps import DaemonSet
     from kschedctl.objects.reporting.proposal import Proposal
     from kschedctl.simulation.state.added_nodes import AddedNode
@@ -76,12 +76,13 @@ class DroppedFields(Struct, frozen=True):
 
 
 class Overshoot(Struct, frozen=True):
-    """A growth that whole replicas have made larger in a pool. Both figures are percentages of a `resource`."""
+    """A growth that whole `pods` have made larger in a pool. `asked` and `simulated` are percent of a `resource`."""
 
     asked: float
     simulated: float
     resource: str
     pool: str
+    pods: int
 
 
 class WatchEvents(Struct):
@@ -155,6 +156,7 @@ class RunState(Store):
         overshoots: The pools in which they have added clearly more than was asked.
         background: The pending pods that the question is not about.
         right_sizings: What each `RightSize` change has patched and skipped.
+        resize_remarks: The containers that files of changes resize by position, or with outdated amounts.
         dropped_fields: What JSON merge patches removed without naming it.
         maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
         has_requested_evictions: Whether a change has evicted a pod, so that PDBs have a say.
@@ -204,6 +206,7 @@ class RunState(Store):
         self.overshoots: tuple[Overshoot, ...] = ()
         self.background = NO_BACKGROUND
         self.right_sizings: tuple[RightSizing, ...] = ()
+        self.resize_remarks: tuple[ResizeRemark, ...] = ()
         self.never_ready: frozenset[WorkloadKey] = frozenset()
         self.is_baseline = False
         self._timing: Timing | None = None

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from math import ceil
+from math import ceil, inf
 from typing import Final
 
 from msgspec import Struct
@@ -45,8 +45,6 @@ from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
 MAX_GROWTH: Final = 1000
 """In percent."""
 NOTHING_GROWS: Final = "no replica count grows: no workload has an autoscaler, or replicas that follow the load"
-_HPA_TOLERANCE: Final = 10
-"""In percent. By default, a HorizontalPodAutoscaler ignores a smaller rise of its load."""
 _MAX_SILENT_OVERSHOOT: Final = 3
 """In percentage points."""
 _PERCENTAGE: Final = re.compile(r"\+?(\d{1,6}(?:\.\d{1,2})?) ?%", re.ASCII)
@@ -63,8 +61,9 @@ class GrowingWorkload(Struct, frozen=True):
         replicas: That count before the growth.
         bounds: The range of its HorizontalPodAutoscaler or ScaledObject, if it has one.
         spare_disks: For a store without a provisioner, how many more replicas have a volume.
-        size: The size of its pods, if it shares the growth of a pool.
+        size: The size of its pods, if it shares a growth with the others on its nodes.
         order: When it gets its further replicas. None if it always rounds up.
+        rounds_up_above: The growth in percent beyond which it rounds up, whatever the others do.
     """
 
     key: WorkloadKey
@@ -74,6 +73,7 @@ class GrowingWorkload(Struct, frozen=True):
     spare_disks: int | None = None
     size: PodSize | None = None
     order: GrowthOrder | None = None
+    rounds_up_above: float = inf
 
     @property
     def is_at_maximum(self) -> bool:
@@ -81,8 +81,8 @@ class GrowingWorkload(Struct, frozen=True):
         return self.bounds is not None and self.replicas >= self.bounds.maximum
 
     def replicas_at(self, percent: float) -> int:
-        """Return its replicas after a growth. Beyond its tolerance, an HPA rounds up whatever the others do."""
-        if self.order is None or (self.bounds is not None and percent > _HPA_TOLERANCE):
+        """Return its replicas after a growth."""
+        if self.order is None or percent > self.rounds_up_above:
             added = self._rounded_up(percent)
         else:
             added = self.order.added(self.scaled_key, percent)
@@ -120,7 +120,7 @@ class GrowingWorkload(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Grow(Change):
-    """Raise replica counts, so that the requests in each pool grow by a percentage.
+    """Raise replica counts, so that the requests on each set of nodes grow by a percentage.
 
     Each count is rounded up or down, in a fixed order. A named workload rounds up. See `growing_workloads` for
     those that stay.
@@ -216,7 +216,9 @@ def parse_grow(argument_text: str, context: ChangeContext) -> list[Change]:
     selection, _, percentage = argument_text.rpartition("=")
     match = _PERCENTAGE.fullmatch(percentage)
     if match is None or float(match[1]) > MAX_GROWTH:
-        raise MalformedChangeError(f"expected a percentage from 0% to {MAX_GROWTH}%, got {percentage!r}")
+        raise MalformedChangeError(
+            f"expected a percentage from 0% to {MAX_GROWTH}% with at most two decimals, got {percentage!r}"
+        )
     return [Grow(float(match[1]), parse_reference(selection, context) if _is_reference(selection) else selection)]
 
 
@@ -233,29 +235,36 @@ def growing_workloads(api_state: ApiState, selection: str = "") -> list[GrowingW
 
 
 def _in_order(workloads: list[GrowingWorkload], basis: GrowthBasis) -> list[GrowingWorkload]:
-    """Give the workloads of each pool one order. A blocked one stays in it, so that no other loses a turn."""
-    sized = [replace(workload, size=basis.sizes.get(workload.scaled_key)) for workload in workloads]
+    """Give workloads with the same nodes one order. One that rounds up stays in it, so that no other loses a turn."""
+    groups = group_pairs(
+        ((size.pool, size.resource, size.nodes), (own.scaled_key, (own.replicas, size.amount)))
+        for own in _with_disks(workloads)
+        if (size := basis.sizes.get(own.scaled_key))
+    )
     orders: dict[WorkloadKey, GrowthOrder] = {}
-    for group in _by_pool(_with_disks(sized)).values():
-        order = GrowthOrder({workload.scaled_key: (workload.replicas, amount) for workload, amount in group})
-        orders |= {workload.scaled_key: order for workload, _ in group if workload.scaled_key not in basis.blocked}
-    return [replace(workload, order=orders.get(workload.scaled_key)) for workload in sized]
-
-
-def _by_pool(workloads: Iterable[GrowingWorkload]) -> Mapping[tuple[str, str], Sequence[tuple[GrowingWorkload, int]]]:
-    """Group the workloads that have a size by its pool and resource, each with its amount."""
-    return group_pairs(((size.pool, size.resource), (own, size.amount)) for own in workloads if (size := own.size))
+    for sizes in map(dict, groups.values()):
+        orders |= dict.fromkeys(sizes, GrowthOrder(sizes))
+    return [
+        replace(
+            workload,
+            size=basis.sizes.get(workload.scaled_key),
+            order=orders.get(workload.scaled_key),
+            rounds_up_above=basis.limits.get(workload.scaled_key, inf),
+        )
+        for workload in workloads
+    ]
 
 
 def overshoots(workloads: Sequence[GrowingWorkload], percent: float) -> tuple[Overshoot, ...]:
     """Return the pools in which whole replicas add clearly more than a percentage, the worst first."""
-    groups = _by_pool(workloads) or {("", "replicas"): [(workload, 1) for workload in workloads]}
+    groups = group_pairs(((size.pool, size.resource), (own, size.amount)) for own in workloads if (size := own.size))
     excesses = []
-    for (pool, resource), group in groups.items():
-        added = sum(max(own.allowed_replicas_at(percent) - own.replicas, 0) * amount for own, amount in group)
-        simulated = round(100 * added / max(sum(own.replicas * amount for own, amount in group), 1), 6)
+    for (pool, resource), group in (groups or {("", "replicas"): [(own, 1) for own in workloads]}).items():
+        added = [(max(own.allowed_replicas_at(percent) - own.replicas, 0), amount) for own, amount in group]
+        total = sum(own.replicas * amount for own, amount in group)
+        simulated = round(100 * sum(count * amount for count, amount in added) / max(total, 1), 6)
         if percent and simulated > percent + _MAX_SILENT_OVERSHOOT:
-            excesses.append(Overshoot(percent, simulated, resource, pool))
+            excesses.append(Overshoot(percent, simulated, resource, pool, sum(count for count, _ in added)))
     return tuple(sorted(excesses, key=lambda excess: (-excess.simulated, excess.pool)))
 
 

@@ -1,4 +1,4 @@
-"""Measure a cluster before it grows: the size and pool of each workload's pods, and whose next replica is blocked."""
+"""Measure a cluster before it grows: the size and nodes of each workload's pods, and when it rounds up."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.apiserver.request import Refused
 from kschedctl.control_plane.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
@@ -15,13 +16,16 @@ from kschedctl.control_plane.workloads.workload import WorkloadKey, replica_coun
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.workloads.replicas import scale
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.growth import Grow, GrowingWorkload, growing_workloads
+from kschedctl.whatif.changes.growth_limits import own_limits, shared_claims
 from kschedctl.whatif.changes.growth_order import GrowthBasis, PodSize
 from kschedctl.whatif.changes.pool_names import pool_rows
 from kschedctl.whatif.changes.utilization import PODS, ResourceUsage, Utilization
+from kschedctl.whatif.own_nodes import NodeDemands, node_demands
 
 _SCARCE_SLOTS: Final = 0.5
 """Below this share, pod slots are not a pool's fullest resource, although it may have more of everything else."""
@@ -35,7 +39,8 @@ def measure_basis(settled: Simulator, growth: Grow) -> GrowthBasis:
     pools = {name: [cluster.nodes.names[row] for row in rows] for name, rows in pool_rows(cluster)}
     sizes = dict(_pod_sizes(settled, workloads, pools))
     sized = [workload for workload in workloads if workload.scaled_key in sizes]
-    return GrowthBasis(sizes, frozenset(workload.scaled_key for workload in _blocked(settled, sized, sizes, pools)))
+    blocked = {workload.scaled_key: 0.0 for workload in _blocked(settled, sized, sizes, pools)}
+    return GrowthBasis(sizes, own_limits(settled, workloads) | blocked)
 
 
 def _pod_sizes(
@@ -44,7 +49,9 @@ def _pod_sizes(
     """Measure the pods that run, which have their sidecars and defaults, by the fullest resource that they request."""
     cluster = settled.session.cluster
     utilization = Utilization.from_cluster(cluster)
-    resources = {name: _fullest_first(utilization.total(set(nodes))) for name, nodes in pools.items()}
+    workers = [cluster.nodes.objects[cluster.nodes.row_of[name]] for nodes in pools.values() for name in nodes]
+    nodes_by_demands: dict[str, frozenset[str]] = {}
+    resources: dict[tuple[str, frozenset[str]], list[str]] = {}
     placed: dict[tuple[str, str], tuple[str, PodRecord]] = {
         (record.namespace, record.name): (name, record)
         for name, nodes in pools.items()
@@ -60,10 +67,27 @@ def _pod_sizes(
         requests = [record.pod_class.requests for _, record in pods]
         if not any(amount for own in requests for amount in own.values()):
             continue
-        for resource in resources[pool]:
+        demands = _demands_of_next_replica(pods[0][1].pod, workload.scaled_key, settled.api_state)
+        if demands.key not in nodes_by_demands:
+            nodes_by_demands[demands.key] = frozenset(node.name for node in workers if demands.is_own(node))
+        usable = nodes_by_demands[demands.key]
+        if (pool, usable) not in resources:
+            resources[pool, usable] = _fullest_first(utilization.total(usable & set(pools[pool]) or set(pools[pool])))
+        for resource in resources[pool, usable]:
             if amount := 1 if resource == PODS else max(own.get(resource, 0) for own in requests):
-                yield workload.scaled_key, PodSize(pool, resource, amount)
+                yield workload.scaled_key, PodSize(pool, resource, amount, usable)
                 break
+
+
+def _demands_of_next_replica(pod: AdmittedPod, workload: WorkloadKey, api_state: ApiState) -> NodeDemands:
+    """Leave out the volumes that are only this pod's, since a further replica gets its own wherever it runs."""
+    shared = shared_claims(workload, api_state)
+    volumes = tuple(
+        volume
+        for volume in pod.spec.volumes
+        if volume.persistent_volume_claim and volume.persistent_volume_claim.claim_name in shared
+    )
+    return node_demands(replace(pod, spec=replace(pod.spec, volumes=volumes)), api_state.find)
 
 
 def _fullest_first(usage: Mapping[str, ResourceUsage]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Share a growth between the workloads of a pool, so that their total is right although replicas are whole."""
+"""Share a growth between workloads with the same nodes, so that their total is right although replicas are whole."""
 
 from __future__ import annotations
 
@@ -17,23 +17,24 @@ _WHOLE: Final = 10**8
 
 
 class PodSize(Struct, frozen=True):
-    """What one replica requests of a resource, and the pool in which most replicas run."""
+    """What one replica requests of a resource, the pool in which most replicas run, and the nodes they can use."""
 
     pool: str
     resource: str
     amount: int
+    nodes: frozenset[str]
 
 
 class GrowthBasis(Struct, frozen=True):
     """What a growth must know about the cluster before it. `growth_basis.py` measures that.
 
     Attributes:
-        sizes: The workloads that share the growth of their pool. Any other rounds up.
-        blocked: Those among them that round up too, since rounding down would hide that they cannot grow.
+        sizes: The workloads that share a growth with the others on their nodes. Any other rounds up.
+        limits: The growth in percent beyond which one of them rounds up too. It is 0 if its next replica is blocked.
     """
 
     sizes: Mapping[WorkloadKey, PodSize] = {}
-    blocked: frozenset[WorkloadKey] = frozenset()
+    limits: Mapping[WorkloadKey, float] = {}
 
 
 class GrowthOrder:

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from math import ceil
 from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
@@ -54,27 +55,30 @@ _ORDERS_FOR_FAILED_LOSS: Final = 3
 _PODS_STARTED_PER_CYCLE: Final = 20
 
 
-class _Scope(Struct, frozen=True, cache_hash=True):
+class GrowthScope(Struct, frozen=True, cache_hash=True):
     """What one figure is about.
 
     Attributes:
         workloads: The workloads that must get their pods.
         lost_nodes: The nodes whose loss, one at a time, may leave only pinned pods pending, the likely worst first.
+        only_room: Whether a workload that reaches a limit of its own, such as a quota, just stops growing.
     """
 
     workloads: frozenset[WorkloadKey]
     lost_nodes: tuple[str, ...] = ()
+    only_room: bool = False
 
 
 class GrowthObstacle(Struct, Generic[T], frozen=True):
     """What goes wrong at some growth.
 
     Attributes:
-        percent: That growth.
+        percent: That growth, rounded up.
         workloads: The workloads that lack pods.
         cause: The diagnosis of the first of them.
         lost_node: The node after whose loss it happens, if any.
         depends_on_order: Whether the same growth fits in another order of events.
+        lacks_room: Whether free capacity would help one of the workloads, before any node is lost.
     """
 
     percent: int
@@ -82,6 +86,7 @@ class GrowthObstacle(Struct, Generic[T], frozen=True):
     cause: T
     lost_node: str = ""
     depends_on_order: bool = False
+    lacks_room: bool = False
 
 
 class GrowthRange(Struct, Generic[T], frozen=True):
@@ -101,18 +106,44 @@ class GrowthRange(Struct, Generic[T], frozen=True):
 
 
 class FullPool(Struct, frozen=True):
-    """A pool when it lacks capacity, if workloads that are blocked by anything else just stop growing."""
+    """A pool when it lacks capacity, if workloads that are blocked by anything else just stop growing.
+
+    That happens after the step `percent`, in the step `failing`.
+    """
 
     percent: int
+    failing: int
     usage: Mapping[str, ResourceUsage]
 
 
+class GrowthGap(Struct, frozen=True):
+    """The percentages between which the limit of a scope lies.
+
+    Attributes:
+        scope: What must fit.
+        fitting: A growth that has fit at once.
+        failing: A growth that has failed, or else the least that was not tried.
+        has_failed: Whether `failing` has failed at once, and not just step by step or in a rare order.
+    """
+
+    scope: GrowthScope
+    fitting: int
+    failing: int
+    has_failed: bool = False
+
+
 class PoolGrowth(Struct, Generic[T], frozen=True):
-    """The growth of one pool's workloads. `full` is None if the search ended before the pool lacked capacity."""
+    """The growth of one pool's workloads. `full` is None if the search ended before the pool lacked capacity.
+
+    The gaps are for finer trials: until the pool is `full`, and until the obstacles of the other two figures.
+    """
 
     today: GrowthRange[T]
     after_node_loss: GrowthRange[T]
     full: FullPool | None
+    room_gap: GrowthGap
+    today_gap: GrowthGap
+    node_loss_gap: GrowthGap
 
 
 class GrowthFigures(Struct, Generic[T], frozen=True):
@@ -162,7 +193,7 @@ class GrowthSearch(Generic[T]):
         self._first_leap = 0
         self._max_percent = MAX_GROWTH
         self._stopped_at: dict[WorkloadKey, int] = {}
-        self._estimates: dict[_Scope, GrowthRange[T]] = {}
+        self._estimates: dict[GrowthScope, GrowthRange[T]] = {}
         self._full_pools: dict[str, FullPool] = {}
         self._new_nodes_by_pod_count: Counter[int] = Counter()
         self._rivals: GrowthRivals | None = None
@@ -190,7 +221,7 @@ class GrowthSearch(Generic[T]):
         if only_first_step:
             self._max_percent = _STEP
             pools = []
-        everything = _Scope(frozenset(workload.key for workload in self.workloads))
+        everything = GrowthScope(frozenset(workload.key for workload in self.workloads))
         settled = SimulationResult(self.simulator, replace(self._spec, ignore_pending=True), self._session)
         self._observer = observer
         if keys := harmed_workloads(settled):  # the changes do not fit even without growth
@@ -199,9 +230,11 @@ class GrowthSearch(Generic[T]):
         self.simulator.api_state.template_daemon_pods = {}
         if not everything.workloads:
             return GrowthFigures()
-        losses = {pool.name: _Scope(everything.workloads.intersection(pool.workloads), pool.nodes) for pool in pools}
+        losses = {
+            pool.name: GrowthScope(everything.workloads.intersection(pool.workloads), pool.nodes) for pool in pools
+        }
         losses = {name: scope for name, scope in losses.items() if scope.workloads}
-        scopes = {name: _Scope(scope.workloads) for name, scope in losses.items()}
+        scopes = {name: GrowthScope(scope.workloads) for name, scope in losses.items()}
         all_scopes = [everything, *scopes.values(), *losses.values()]
         self._estimates = dict.fromkeys(all_scopes, GrowthRange(-1, is_estimate=True))
         self._rivals = self._check_next_replicas(check)
@@ -236,10 +269,29 @@ class GrowthSearch(Generic[T]):
             elif not today[name].is_estimate:
                 after_loss = self._confirm(scope, known_to_fit)
             after_loss = today[name] if after_loss.percent > today[name].percent else after_loss
-            by_pool[name] = PoolGrowth(today[name], after_loss, self._full_pools.get(name))
+            full = self._full_pools.get(name)
+            today_gap = _gap(scopes[name], today[name], overall.percent)
+            room_gap = self._room_gap(today_gap, today[name], full)
+            by_pool[name] = PoolGrowth(
+                today[name], after_loss, full, room_gap, today_gap, _gap(scope, after_loss, max(known_to_fit, 0))
+            )
+        self._spare_cycles = _CYCLES_FOR_CONFIRMATION  # for `fits`
         least = min((overall, *safe.values()), key=lambda growth: growth.percent)
         least = replace(least, is_estimate=any(growth.is_estimate for growth in safe.values()))
         return GrowthFigures(overall, least if has_spare_nodes else None, by_pool)
+
+    def fits(self, gap: GrowthGap, percent: float) -> bool | None:
+        """After `run`, return whether a growth in a gap fits in the usual orders. None if the budget is used up."""
+        if self._spare_cycles <= 0:
+            return None
+        return self._try_orders(gap.scope, percent, stops_at_failure=True) is None
+
+    def _room_gap(self, gap: GrowthGap, today: GrowthRange[T], full: FullPool | None) -> GrowthGap:
+        """Widen a pool's gap to the step that fills it, unless a lack of room already ends its growth."""
+        scope = replace(gap.scope, only_room=True)
+        if today.obstacle and today.obstacle.lacks_room:
+            return replace(gap, scope=scope)
+        return GrowthGap(scope, gap.fitting, max(gap.failing, full.failing if full else 0))
 
     def _check_next_replicas(self, check: Callable[[GrowthTrial], None]) -> GrowthRivals:
         """Check a new pod of every workload, and see what it competes for. A small growth adds none to most."""
@@ -247,7 +299,9 @@ class GrowthSearch(Generic[T]):
             check(GrowthTrial(fork, self._spec, [(replace(own, order=None), 1) for own in self.workloads]))
             return GrowthRivals(fork, (own.key for own in self.workloads))
 
-    def _confirm_with_losses(self, overall: GrowthRange[T], scopes: Iterable[_Scope]) -> dict[_Scope, GrowthRange[T]]:
+    def _confirm_with_losses(
+        self, overall: GrowthRange[T], scopes: Iterable[GrowthScope]
+    ) -> dict[GrowthScope, GrowthRange[T]]:
         """Confirm each pool's growth with a node loss, but only up to the least that any pool has reached so far."""
         results = {}
         least = overall.percent
@@ -292,7 +346,7 @@ class GrowthSearch(Generic[T]):
         self._observer.progress("percent of growth", percent, None)
         with cluster.fork() as fork:
             trial = GrowthTrial(fork, self._spec, self._demands(percent))
-            if any(self._obstacle(trial, scope.workloads, scope.lost_nodes[:1], percent) for scope in self._estimates):
+            if any(self._obstacle(trial, scope, scope.lost_nodes[:1], percent) for scope in self._estimates):
                 return 0
             fork.keep()
             if trial.api_state.scale_up.nodes:
@@ -335,7 +389,7 @@ class GrowthSearch(Generic[T]):
             if estimate.obstacle is not None:
                 continue
             is_unchanged = percent and changed.isdisjoint(scope.workloads) and hosts.isdisjoint(scope.lost_nodes)
-            obstacle = None if is_unchanged else self._obstacle(trial, scope.workloads, scope.lost_nodes[:1], percent)
+            obstacle = None if is_unchanged else self._obstacle(trial, scope, scope.lost_nodes[:1], percent)
             self._estimates[scope] = (
                 replace(estimate, obstacle=obstacle) if obstacle else replace(estimate, percent=percent)
             )
@@ -346,13 +400,15 @@ class GrowthSearch(Generic[T]):
         short = {pod.workload for pod in samples if _finds_nodes_full(pod, trial.session)}
         for pool in pools:
             if pool.name not in self._full_pools and not short.isdisjoint(pool.workloads):
-                self._full_pools[pool.name] = FullPool(previous, pool_usage(trial.session.cluster, pool.nodes))
+                self._full_pools[pool.name] = FullPool(
+                    previous, percent, pool_usage(trial.session.cluster, pool.nodes)
+                )
         in_open_pools = {key for pool in pools if pool.name not in self._full_pools for key in pool.workloads}
         for key in {key for pool in pools for key in pool.workloads} - in_open_pools:
             self._stopped_at.setdefault(key, percent)
 
     def _confirm(
-        self, scope: _Scope, known_to_fit: int, *, is_required: bool = False, ceiling: int | None = None
+        self, scope: GrowthScope, known_to_fit: int, *, is_required: bool = False, ceiling: int | None = None
     ) -> GrowthRange[T]:
         """Narrow an estimate down to a growth that fits at once. Unless it `is_required`, only if that is cheap."""
         estimate = self._estimates[scope]
@@ -390,18 +446,18 @@ class GrowthSearch(Generic[T]):
             obstacle = self._try_orders(scope, failing) or replace(obstacle, depends_on_order=True)
         return GrowthRange(min(fitting, failing - 1), obstacle)
 
-    def _first_excess(self, scope: _Scope, percentages: range) -> int | None:
+    def _first_excess(self, scope: GrowthScope, percentages: range) -> int | None:
         """Return the least growth at which a workload needs more replicas than its autoscaler allows."""
         for percent in percentages:
             if any(own.key in scope.workloads and own.exceeds_bounds(share) for own, share in self._demands(percent)):
                 return percent
         return None
 
-    def _demands(self, percent: int) -> Demands:
+    def _demands(self, percent: float) -> Demands:
         """A workload that is blocked, or whose pools are full, would only add more pending pods."""
         return [(workload, min(percent, self._stopped_at.get(workload.key, percent))) for workload in self.workloads]
 
-    def _added_pods(self, percent: int) -> int:
+    def _added_pods(self, percent: float) -> int:
         return sum(workload.replicas_at(own) - workload.replicas for workload, own in self._demands(percent))
 
     def _same_replicas(self, percent: int, fitting: int, failing: int) -> tuple[int, int]:
@@ -411,15 +467,15 @@ class GrowthSearch(Generic[T]):
         start = bisect_left(percentages, count, key=self._added_pods)
         return percentages[start], percentages[bisect_right(percentages, count, key=self._added_pods) - 1]
 
-    def _cycles(self, scope: _Scope, percent: int) -> int:
-        displaced = len(self.simulator.api_state.pods_on(scope.lost_nodes)) * (100 + percent) // 100
+    def _cycles(self, scope: GrowthScope, percent: float) -> int:
+        displaced = len(self.simulator.api_state.pods_on(scope.lost_nodes)) * (100 + int(percent)) // 100
         return 1 + self._added_pods(percent) + displaced + len(self._session.loaded_pods) // _PODS_STARTED_PER_CYCLE
 
-    def _order_count(self, scope: _Scope, percent: int) -> int:
+    def _order_count(self, scope: GrowthScope, percent: float) -> int:
         cost = self._cycles(scope, percent) * (_COST_WITH_AUTOSCALER if self._session.autoscaling.enabled else 1)
         return self._options.orders or max(1, min(_MAX_ORDERS, _CYCLES_FOR_ORDERS // cost))
 
-    def _obstacle_to_any_growth(self, scope: _Scope, fitting: int) -> GrowthObstacle[T] | None:
+    def _obstacle_to_any_growth(self, scope: GrowthScope, fitting: int) -> GrowthObstacle[T] | None:
         """Give the least growth all orders, if the `fitting` one got fewer. The verdict is whether any growth fits."""
         has_all_orders = self._options.orders or self._order_count(scope, fitting) == _MAX_ORDERS
         if has_all_orders or not can_repeat(self._session, self._options, self._spec):
@@ -435,14 +491,16 @@ class GrowthSearch(Generic[T]):
         return self._try_orders(scope, 1, stops_at_failure=True, seeds=seeds) if seeds else None
 
     def _try_orders(
-        self, scope: _Scope, percent: int, *, stops_at_failure: bool = False, seeds: Sequence[int] = ()
+        self, scope: GrowthScope, percent: float, *, stops_at_failure: bool = False, seeds: Sequence[int] = ()
     ) -> GrowthObstacle[T] | None:
         """Grow at once, in several orders if that is tight. Stop as soon as two of them disagree."""
         cycles = self._cycles(scope, percent)
         seeds = seeds or range(self._order_count(scope, percent))
         assert self._rivals is not None
         rivals = self._rivals.of(scope.workloads, scope.lost_nodes)
-        demands = [(workload, share) for workload, share in self._demands(percent) if workload.key in rivals]
+        # Which workloads a full pool or a quota stops first differs between steps and a growth at once.
+        shares = [(workload, percent) for workload in self.workloads] if scope.only_room else self._demands(percent)
+        demands = [(workload, share) for workload, share in shares if workload.key in rivals]
         obstacle = None
         has_passed = False
         for seed in seeds if can_repeat(self._session, self._options, self._spec) else [0]:
@@ -457,7 +515,7 @@ class GrowthSearch(Generic[T]):
                 )
                 if percent and not trial.affected_workloads:
                     self._orders_with_growth.add(seed)
-                own = self._obstacle(trial, scope.workloads, scope.lost_nodes, percent, known=obstacle)
+                own = self._obstacle(trial, scope, scope.lost_nodes, percent, known=obstacle)
                 is_clear = (
                     own.workloads[0] in trial.unscaled
                     if own
@@ -496,14 +554,16 @@ class GrowthSearch(Generic[T]):
     def _obstacle(
         self,
         trial: GrowthTrial,
-        workloads: Collection[WorkloadKey],
+        scope: GrowthScope,
         lost_nodes: Sequence[str],
-        percent: int,
+        percent: float,
         known: GrowthObstacle[T] | None = None,
     ) -> GrowthObstacle[T] | None:
         """Return what a trial, or a node loss after it, blocks. A `known` obstacle saves the diagnosis."""
-        if keys := sorted(key for key in trial.affected_workloads if key in workloads):
-            return known or GrowthObstacle(percent, keys, self._diagnose(trial, keys[0]))
+        samples = {pod.workload: pod for pod in trial.pending if pod.workload in scope.workloads}
+        short = {key for key, pod in samples.items() if _needs_room(pod, trial.session)}
+        if keys := sorted(short if scope.only_room else scope.workloads.intersection(trial.affected_workloads)):
+            return known or GrowthObstacle(ceil(percent), keys, self._diagnose(trial, keys[0]), lacks_room=bool(short))
         if not lost_nodes:
             return None
         judge = LossJudge(trial.simulator, self._fail_mode)
@@ -515,14 +575,30 @@ class GrowthSearch(Generic[T]):
                 if known:
                     return known
                 with judge.trial(loss) as result:
-                    return GrowthObstacle(percent, keys, self._diagnose(result, keys[0]), node)
+                    return GrowthObstacle(ceil(percent), keys, self._diagnose(result, keys[0]), node)
         return None
+
+
+def _gap(scope: GrowthScope, growth: GrowthRange[T], known_to_fit: int) -> GrowthGap:
+    obstacle = growth.obstacle
+    return GrowthGap(
+        scope,
+        min(known_to_fit, max(growth.percent, 0)) if growth.is_estimate else max(growth.percent, 0),
+        obstacle.percent if obstacle else growth.percent + 1,
+        has_failed=obstacle is not None and not (growth.is_estimate or obstacle.depends_on_order),
+    )
 
 
 def _steps() -> Iterator[int]:
     yield from range(0, 100, _STEP)
     yield from range(100, 300, 4 * _STEP)
     yield from range(300, MAX_GROWTH + 1, 20 * _STEP)
+
+
+def _needs_room(pod: TrackedPod, session: Session) -> bool:
+    """Return whether some node rejects a pod only because it is full."""
+    rejections = current_rejections(pod.record, session, session.cluster.present.mask) if pod.record else []
+    return bool(sole_causes(rejections, _FULL_NODE_CODES))
 
 
 def _finds_nodes_full(pod: TrackedPod, session: Session) -> bool:

@@ -7,7 +7,9 @@ import pytest
 
 from kschedctl import Cluster, OverviewQuestion, capacity_overview
 from kschedctl.errors import UsageError
-from kschedctl.reports.overview.runway import months_until, planned_growth
+from kschedctl.reports.overview.runway import planned_growth
+from kschedctl.whatif.growth import search
+from kschedctl.whatif.growth.months import months_until
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.autoscaled_nodes import karpenter
@@ -104,6 +106,60 @@ def test_limit_that_comes_first_is_named_and_does_not_fill_the_pool(limit, cause
     assert dates(pool) == [3, 8]
     assert limit["metadata"]["name"] in earlier["reason"]
     assert_fits(screen(case))
+
+
+def nearly_full():
+    """Return a pool with 9% of room, in which a quota stops one small workload at once."""
+    capped = [*app("capped", "a", "b", cpu=10), m.quota({"pods": "2"})]
+    return [*NODES, *capped, *app("web", *("abcd" * 37)[:146], cpu=100, namespace="other")]
+
+
+def test_months_between_two_steps_are_tried():
+    full = pool_of("--rate 2%", nearly_full())["runway"]["full"]
+
+    assert full == {"months": 4, "estimated": False, "atLeast": False, "noDate": None}
+
+
+def test_month_between_two_percentages_is_tried():
+    """31 replicas fit, which is 6.9% more. The whole percentage that fits is 6."""
+    pool = pool_of("--rate 6.5%", [*NODES, *app("web", *("abcd" * 8)[:29], cpu=500), *app("single", "d", cpu=500)])
+
+    assert (pool["canGrow"]["percent"], dates(pool)[1]) == (6, 1)
+
+
+def test_date_without_a_confirmed_month_is_unknown(monkeypatch):
+    monkeypatch.setattr(search, "_CYCLES_FOR_CONFIRMATION", 0)
+    case = Case("capacity --orders 1 --rate 2%", nearly_full())
+
+    assert dates(case.report()["pools"][0])[1] == "unknown"
+    assert "fits, without a spare node" not in cli.run(*case.arguments, "-o", "html").stdout
+
+
+def test_confirmed_month_is_a_lower_bound_in_every_view(monkeypatch):
+    monkeypatch.setattr(search, "_CYCLES_FOR_CONFIRMATION", 0)
+    capped = [*app("web", *"abcd" * 2, cpu=10), hpa(1, 10)]
+    case = Case("capacity --orders 1 --rate 5%", [*NODES, *capped, *app("api", *"abcd" * 5, cpu=490)])
+    full = case.report()["pools"][0]["runway"]["full"]
+    page = cli.run(*case.arguments, "-o", "html").stdout
+
+    assert (full["months"], full["atLeast"], full["estimated"]) == (4, True, False)
+    assert "full in 4 months at the earliest" in " ".join(screen(case).split())
+    assert "full in at least 4 months" in page
+    assert "not known" in page
+
+
+@pytest.mark.parametrize(("rate", "cell"), [(100, "under ~1 month"), (10, "~"), (1, "over ~1 year")])
+def test_estimate_keeps_its_mark(rate, cell):
+    case = Case(f"capacity --orders 1 --rate {rate}%", [*NODES, *SINGLES, *app("web", "a", "b", cpu=100)])
+    headline, _, table = screen(case).partition("POOL")
+
+    assert case.report()["pools"][0]["runway"]["full"]["estimated"]
+    assert cell in table
+    assert " is full" not in headline
+
+
+def test_small_rate_is_accepted():
+    assert dates(pool_of("--rate 0.001%", [*NODES, *WEB])) == ["over-a-year"] * 2
 
 
 @pytest.mark.parametrize("limit", [hpa(1, 40), m.quota({"requests.cpu": "20"})])

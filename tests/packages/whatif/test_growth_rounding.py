@@ -12,8 +12,8 @@ from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.whatif.changes.growth_order import GrowthOrder
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.cases import Case, gate, labeled
-from tests.support.check_clusters import app, hpa
+from tests.support.cases import Case, gate, labeled, patched
+from tests.support.check_clusters import app, hpa, running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -170,11 +170,51 @@ def test_only_the_largest_of_those_without_room_rounds_up():
     assert added_replicas(simulated("--grow 1%", cluster)) == {"many": 1, "big": 1}
 
 
-@pytest.mark.parametrize(("percent", "added"), [(10, 0), (11, 1)])
-def test_autoscaled_workload_rounds_up_beyond_its_tolerance(percent, added):
-    cluster = [*nodes("abcd"), *app("many", *"abc" * 3, cpu=400), *app("web", "a", "b", cpu=10), hpa(1, 9)]
+@pytest.mark.parametrize("has_keda", [False, True])
+@pytest.mark.parametrize(
+    ("tolerance", "percent", "added"), [(None, 10, 0), (None, 11, 1), ("0.02", 2, 0), ("20m", 3, 1), (0.2, 11, 0)]
+)
+def test_autoscaled_workload_rounds_up_beyond_its_tolerance(tolerance, percent, added, has_keda):
+    autoscalers = [patched(hpa(1, 9), spec={"behavior": {"scaleUp": {"tolerance": tolerance}}})]
+    spec = {"scaleTargetRef": {"name": "web"}, "minReplicaCount": 1, "maxReplicaCount": 9}
+    autoscalers += [m.manifest("keda.sh/v1alpha1", "ScaledObject", "web", m.NAMESPACE, spec=spec)] * has_keda
+    cluster = [*nodes("abcd"), *app("many", *"abc" * 3, cpu=400), *app("web", "a", "b", cpu=10), *autoscalers]
 
     assert added_replicas(simulated(f"--grow {percent}%", cluster))["web"] == added
+
+
+@pytest.mark.parametrize(
+    ("entry", "tight", "roomy"),
+    [
+        ("requests.storage", "11Gi", "15Gi"),
+        ("persistentvolumeclaims", "11", "15"),
+        ("zonal.storageclass.storage.k8s.io/requests.storage", "11Gi", "15Gi"),
+        ("pods", "11", "15"),
+        ("requests.memory", "1408Mi", "1920Mi"),
+    ],
+)
+def test_growth_beyond_any_entry_of_a_quota_fails(entry, tight, roomy):
+    cluster = [m.storage_class(), *nodes("abcd", cpu=32000), *app("many", *"abcd" * 4, cpu=2000, namespace="other")]
+    for index in range(5):
+        store = m.stateful_set(f"db-{index}", 2, m.pod_spec(50), zonal=True)
+        cluster += running(store, "a", "b", zones={"a": "a", "b": "a"})
+    options = "--allow-caveat kind-absent"
+
+    verdicts = [
+        gate({"growth": "15%"}, [*cluster, m.quota({entry: hard})], options=options).report()["verdict"]
+        for hard in (tight, roomy)
+    ]
+
+    assert verdicts == ["no", "yes"]
+
+
+@pytest.mark.parametrize(("cpu", "verdict"), [(1100, "no"), (1500, "yes")])
+def test_growth_beyond_the_room_of_a_zone_fails(cpu, verdict):
+    small = labeled(m.node("e", "b", cpu), {"pool": "main"})
+    in_zone = pairs(5, "e", cpu=100, pod={"nodeSelector": {m.ZONE: "b"}})
+    cluster = [*nodes("abcd", cpu=32000), small, *app("many", *"abcd" * 4, cpu=2000), *in_zone]
+
+    assert gate({"growth": "15%"}, cluster).report()["verdict"] == verdict
 
 
 def test_workload_without_requests_rounds_up():
@@ -189,13 +229,21 @@ def test_screen_says_if_much_more_was_simulated(command, growth):
 
     case.report()
 
-    assert "1% growth was simulated as 50% more" in " ".join(cli.run(*case.arguments).stdout.split())
+    assert "1% adds 1 pod, which is 50% more" in " ".join(cli.run(*case.arguments).stdout.split())
 
 
-def test_capacity_says_if_the_growth_that_fails_is_much_more():
+@pytest.mark.parametrize("command", ["simulate", "plan"])
+def test_screen_is_silent_about_rounding_that_decides_nothing(command):
+    case = Case(f"{command} --grow 1%", [*nodes("ab"), *app("web", "a", "b")])
+
+    assert rounding_notes(case.report())
+    assert "50% more" not in " ".join(cli.run(*case.arguments).stdout.split())
+
+
+def test_capacity_has_no_note_on_rounding():
     report = Case("capacity", [*nodes("ab", cpu=4000), *app("web", "a", "b", cpu=3000)]).report()
 
-    assert (report["growth"]["percent"], len(rounding_notes(report))) == (0, 1)
+    assert (report["growth"]["percent"], len(rounding_notes(report))) == (0, 0)
 
 
 def test_replicas_are_counted_after_the_same_growth():

@@ -17,6 +17,7 @@ from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.quantity import Quantity
 from kschedctl.objects.storage import PersistentVolumeClaim
 
 _INTERMEDIATE_KINDS: Mapping[str, tuple[type[TopLevel], str]] = {
@@ -71,6 +72,10 @@ class NewObjectAdmitter:
         """Return the limits of a quota that are too low for the new objects that some pods need."""
         objects = {id(obj): obj for pod in pods for obj in self._required_objects(pod) if obj}
         return self._usage_in(quota.namespace).shortages(quota, objects.values())
+
+    def used(self, quota: ResourceQuota, name: str) -> Quantity:
+        """Return how much the objects other than pods use of one entry of a quota."""
+        return self._usage_in(quota.namespace).used(quota, name)
 
     def release(self, pod: Pod) -> None:
         """Stop counting the ephemeral volumes of a pod that is gone."""

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Prominence, Weight
 from kschedctl.diagnosis.findings.registry import register, runs_on
@@ -11,9 +10,6 @@ from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.text.phrases import plural
 from kschedctl.simulation.stages import Stage
-
-if TYPE_CHECKING:
-    from kschedctl.simulation.state.run_state import Overshoot
 
 GROWTH_COVERS_LITTLE = register(
     "growth-covers-little",
@@ -36,23 +32,12 @@ GROWTH_ROUNDED_UP = register(
 
 @runs_on(SettledCluster)
 def rounded_growth(settled: SettledCluster) -> Iterator[Finding]:
-    """Say how much growth was simulated, if that is clearly more than was asked."""
-    return overshoot_findings(settled.result.api_state.overshoots)
-
-
-def overshoot_findings(overshoots: Sequence[Overshoot], *, is_limit: bool = False) -> Iterator[Finding]:
-    """Yield one note for each percentage that was asked, or that a search has found to be the limit."""
+    """Say how much growth was simulated in the worst pool, if that is clearly more than was asked."""
+    overshoots = settled.result.api_state.overshoots
     for asked, own in group_pairs((overshoot.asked, overshoot) for overshoot in overshoots).items():
-        first, *others = own
-        amounts = _amount_text(first)
-        if len(others) > 1:
-            amounts += f", and up to {others[0].simulated:.0f}% in {plural(len(others), 'other pool')}"
-        elif others:
-            amounts += f", and {_amount_text(others[0])}"
-        growth = f"the least growth that does not fit, {asked:g}%," if is_limit else f"{asked:g}% growth"
-        yield GROWTH_ROUNDED_UP.finding(f"with whole replicas, {growth} was simulated as {amounts}")
-
-
-def _amount_text(overshoot: Overshoot) -> str:
-    place = f" for the growing workloads of pool {overshoot.pool}" if overshoot.pool else ""
-    return f"{overshoot.simulated:.0f}% more {overshoot.resource}{place}"
+        worst = own[0]
+        place = f" in pool {worst.pool}" if worst.pool else ""
+        yield GROWTH_ROUNDED_UP.finding(
+            f"pods are whole, so {asked:g}% adds {plural(worst.pods, 'pod')}, "
+            f"which is {worst.simulated:.0f}% more {worst.resource}{place}"
+        )
