@@ -74,8 +74,10 @@ class KeptTemplateFields(KubeObject, frozen=True):
 
     Attributes:
         own_digest: The template's digest without such variables and annotations. Empty if it has none.
-        handlers: The kind of each such handler, by the digest of its container and probe.
-        mounts: The digests of the tool's volumes that each such container mounts, by the digest of its name.
+        handlers: The kind of each such handler, by the digest of its container and its probe or lifecycle hook.
+            Also the kind of each such volume source, by the digest of its volume.
+        mounts: The digests of the tool's volumes that each such container mounts, by the digest of its name. For
+            such a mount in another container, a slash and the digest of its path follow.
         loses_restart_time: Whether the template has a `restartedAt` annotation that does not stay.
     """
 

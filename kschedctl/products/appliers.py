@@ -47,6 +47,7 @@ class Applier(ProductFact, frozen=True, kw_only=True):
         force_flag: The flag without which it does not overwrite another manager's fields. Empty if it always does.
         adopted_managers: How the names of the managers start whose fields its server-side apply takes over.
         no_adoption_mark: The label or annotation, and its value in lower case, with which it takes over none.
+        dry_runs_first: Whether an object must pass a dry run before it takes over those fields.
         replaces: Whether it always overwrites the live object.
         reconciles: Whether it is a controller, which applies an object again for as long as it tracks it.
         reads_last_applied: Whether its client-side apply takes the previous manifest from kubectl's annotation.
@@ -67,6 +68,7 @@ class Applier(ProductFact, frozen=True, kw_only=True):
     force_flag: str = ""
     adopted_managers: tuple[str, ...] = ()
     no_adoption_mark: tuple[str, str] | None = None
+    dry_runs_first: bool = False
     replaces: bool = False
     reconciles: bool = False
     reads_last_applied: bool = False
@@ -137,12 +139,14 @@ APPLIERS: Final = (
     ),
     Applier(
         name="Flux",
-        source="fluxcd/kustomize-controller v1.10.3: internal/controller/kustomization_controller.go",
+        source="fluxcd/kustomize-controller v1.10.3: internal/controller/kustomization_controller.go; "
+        "fluxcd/pkg: ssa/manager_apply.go (ApplyAll)",
         manager="kustomize-controller",
         markers=("kustomize.toolkit.fluxcd.io/name",),
         is_server_side=True,
         adopted_managers=("kubectl", "before-first-apply"),
         no_adoption_mark=("kustomize.toolkit.fluxcd.io/ssa", "merge"),
+        dry_runs_first=True,
         reconciles=True,
         drops_unknown_fields=True,
         refuses_repeated_keys=True,

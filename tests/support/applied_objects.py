@@ -86,6 +86,8 @@ def _fields_of(value, name=""):
         return {f'k:{{"name":"{entry["name"]}"}}': _fields_of(_without_name(entry)) for entry in value}
     if name in ("env", "volumes"):
         return {f'k:{{"name":"{entry["name"]}"}}': _fields_of(entry) for entry in value}
+    if name == "volumeMounts":
+        return {f'k:{{"mountPath":"{entry["mountPath"]}"}}': _fields_of(entry) for entry in value}
     if not isinstance(value, dict) or name in _ATOMIC_MAPS:
         return {}
     return {f"f:{key}": _fields_of(member, key) for key, member in value.items() if key not in ("apiVersion", "kind")}

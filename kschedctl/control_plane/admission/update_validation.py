@@ -1,7 +1,7 @@
 """Validation of an applied object against the live one: immutable fields and PVC expansion.
 
 An apply leaves an omitted field as it is unless the same tool set it before, so an omitted field proves a change
-only if the live object shows that `kubectl apply` set it.
+only if the live object shows that `kubectl apply` set it. For other tools, see `omission_problems`.
 """
 
 from __future__ import annotations
@@ -139,6 +139,14 @@ def _removed_fields(old: TopLevel, new: TopLevel) -> list[str]:
     if isinstance(old, Job) and isinstance(new, Job) and old.spec.completions and new.spec.completions is None:
         paths.append("spec.completions")
     return paths
+
+
+def omission_problems(old: TopLevel, new: TopLevel, gates: AdmissionGates) -> Problems:
+    """Report the immutable fields that a manifest omits, for the case that the apply removes them."""
+    for path in _removed_fields(old, new):
+        if path.startswith("spec.") and path != "spec.completions":  # its default depends on the parallelism
+            problem = _immutable_error(Field(path), new, gates)
+            yield replace(problem, hint=f"Restore the live {path}", changed_path=path)
 
 
 def removal_problems(old: TopLevel, new: TopLevel, gates: AdmissionGates) -> Problems:

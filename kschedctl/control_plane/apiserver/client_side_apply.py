@@ -1,7 +1,8 @@
-"""The one kind of repeated entry that a client-side apply cannot send.
+"""The repeated entries that a client-side apply gets wrong.
 
 Its patch puts the variables of one name next to each other. If a variable between them is in the patch too,
-the API server rejects the patch, because its order differs from that of the manifest.
+the API server rejects the patch, because its order differs from that of the manifest. It also identifies a port by
+its number alone, and so confuses TCP with UDP.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.digests.template_digest import CONTAINER_LISTS, compute_digest
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 
 
@@ -45,6 +47,35 @@ def patch_order_doubts(
                     origin="a client-side apply fails on that if a variable between the two changes as well",
                     next_step=f"Keep only one entry for {repeat['name'].text} in container {container_name}",
                 )
+
+
+def repeated_port_doubts(document: Mapping[str, Any], release: ManifestSet) -> Iterator[RuleViolation]:
+    """Yield the port numbers that either revision repeats, and whose entries the change edits."""
+    after = _ports_by_number(document)
+    before = _ports_by_number(release.base_document(document)) if after else {}
+    for (list_name, number), ports in after.items():
+        earlier = before.get((list_name, number), [])
+        is_edited = [port.value for port in ports] != [port.value for port in earlier]
+        if earlier and is_edited and max(len(ports), len(earlier)) > 1:
+            yield RuleViolation(
+                ports[-1].path,
+                "the patch cannot tell entries with one port number apart",
+                rule="apply-may-fail",
+                is_certain=False,
+                flaw=f"changes one of several ports with the number {number}",
+                origin="a client-side apply may edit or remove the wrong one",
+                next_step="Deploy this change with a server-side apply, or with kubectl replace",
+            )
+
+
+def _ports_by_number(document: Mapping[str, Any]) -> dict[tuple[str, str], list[Field]]:
+    """Group the ports of a Service, or of each container of a workload."""
+    spec = Field("", document)["spec"]
+    ports = [(("", str(port["port"].value)), port) for port in spec["ports"].items if document["kind"] == "Service"]
+    for container in _containers(spec["template"]):
+        name = container["name"].text
+        ports += (((name, str(port["containerPort"].value)), port) for port in container["ports"].items)
+    return group_pairs(ports)
 
 
 def _containers(template: Field) -> list[Field]:

@@ -21,7 +21,7 @@ from kschedctl.sources.validation.auxiliary_objects import decode_auxiliary
 
 
 def merge_violations(
-    obj: TopLevel, merge: Merge, live: TopLevel | None, gates: AdmissionGates
+    obj: TopLevel, merge: Merge, live: TopLevel | None, gates: AdmissionGates, request: str = "the apply"
 ) -> Iterator[RuleViolation]:
     """Yield the errors in the result of a merge, each with the kept field that causes it, if one does."""
 
@@ -44,7 +44,7 @@ def merge_violations(
         yield RuleViolation.of(
             problem,
             rule="apply-rejected",
-            origin=f"the apply keeps {field.name}, which {source}",
+            origin=f"{request} keeps {field.name}, which {source}",
             hint=None,
             next_step=f"{instruction}, or give it a valid value in the manifest",
             edits=(FieldEdit(instruction, path_text(field.path)),),

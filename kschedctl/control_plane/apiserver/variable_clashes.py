@@ -28,11 +28,21 @@ def applied_clashes(
     for variable, source in () if method.replaces else changed_sources(document, live, method.applier.manager):
         cause = f"the live {source.field} comes from {source.manager or 'an edit in the cluster'}"
         is_kept = _keeps_source(variable, source, method, release.base_document(document))
-        if is_kept is None:
+        if method.applier.dry_runs_first and not is_kept and (source.manager or _is_first_apply(live, method)):
+            cause = f"the live {source.field} comes from {source.manager or 'another tool'}"
+            yield clash(variable, source, f"{cause}, and {tool}'s dry run keeps it")
+        elif is_kept is None:
             origin = f"{cause}, so {tool} removes it only if the previous release had it too"
             yield replace(clash(variable, source, origin), rule="apply-may-fail", is_certain=False)
         elif is_kept:
             yield clash(variable, source, f"{cause}, and {tool} removes only what it has applied itself")
+
+
+def _is_first_apply(live: TopLevel | None, method: ApplyMethod) -> bool:
+    """Return whether `managedFields` show that only other tools have written an object."""
+    ownership = live.metadata.kschedctl_ownership if live else None
+    fields = ownership.for_tool(method.applier.manager) if ownership else None
+    return fields is not None and fields.foreign is not None and fields.manager != method.applier.manager
 
 
 def _keeps_source(

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.digests.template_digest import CONTAINER_LISTS, RESTARTED, compute_digest
 from kschedctl.objects.meta import KeptTemplateFields
@@ -17,10 +18,16 @@ from kschedctl.products.appliers import KUBECTL, Applier
 from kschedctl.sources.applied.field_managers import path_digest
 from kschedctl.sources.parsing.untyped_data import mapping_at
 
-PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
-HANDLERS: Final = ("exec", "httpGet", "tcpSocket", "grpc")
-_Path = tuple[str | tuple[str], ...]
-"""A path in a pod template, with the name of a list entry in a tuple."""
+HANDLER_PLACES: Final = (
+    ("livenessProbe",),
+    ("readinessProbe",),
+    ("startupProbe",),
+    ("lifecycle", "postStart"),
+    ("lifecycle", "preStop"),
+)
+HANDLERS: Final = ("exec", "httpGet", "tcpSocket", "grpc", "sleep")
+_Path = tuple[str | tuple[str, str], ...]
+"""A path in a pod template, with the key of a list entry and its value in a tuple."""
 _Entries = Sequence[Mapping[str, Any]]
 
 
@@ -45,6 +52,11 @@ class Writers(Struct, frozen=True):
     def uses_last_applied(self) -> bool:
         """Whether the last-applied configuration decides what the next apply removes."""
         return self.tool.reads_last_applied and not self.is_server_side
+
+    @property
+    def at_first_request(self) -> Writers:
+        """The evidence for the request that is validated first. A dry run may come before the tool adopts fields."""
+        return replace(self, tool=replace(self.tool, adopted_managers=())) if self.tool.dry_runs_first else self
 
     def keeps(self, path: _Path) -> bool:
         """Return whether a field is known to stay if the next manifest lacks it."""
@@ -76,12 +88,12 @@ class Writers(Struct, frozen=True):
             if isinstance(token, str):
                 value = value.get(token) if isinstance(value, dict) else None
             else:
-                value = next((entry for entry in named_entries(value) if entry["name"] == token[0]), None)
+                value = next((entry for entry in named_entries(value) if entry.get(token[0]) == token[1]), None)
         return value
 
 
 def _owns(entries: _Entries, path: _Path) -> bool:
-    names = [f"f:{token}" if isinstance(token, str) else f'k:{{"name":"{token[0]}"}}' for token in path]
+    names = [f"f:{token}" if isinstance(token, str) else f'k:{{"{token[0]}":"{token[1]}"}}' for token in path]
     parents = (mapping_at(entry, "fieldsV1", "f:spec", "f:template", *names[:-1]) for entry in entries)
     return any(names[-1] in parent for parent in parents)
 
@@ -94,10 +106,11 @@ def named_entries(value: object) -> list[Mapping[str, Any]]:
 
 def kept_template_fields(template: Mapping[str, Any], writers: Writers) -> KeptTemplateFields | None:
     """Return the summary for a live pod template, or None if the tool has applied all of those fields."""
+    first = writers.at_first_request
     summary = KeptTemplateFields(
         own_digest=_own_digest(template, writers),
-        handlers=dict(_kept_handlers(template, writers)),
-        mounts=dict(_mounts_of_kept_containers(template, writers)),
+        handlers=dict([*_kept_handlers(template, first), *_kept_volume_sources(template, first)]),
+        mounts=dict(_kept_mounts(template, first)),
         loses_restart_time=_loses_restart_time(template, writers),
     )
     return None if summary == KeptTemplateFields() else summary
@@ -106,7 +119,7 @@ def kept_template_fields(template: Mapping[str, Any], writers: Writers) -> KeptT
 def _containers(template: Mapping[str, Any]) -> Iterator[tuple[_Path, Mapping[str, Any]]]:
     for list_name in CONTAINER_LISTS:
         for container in named_entries(mapping_at(template, "spec").get(list_name)):
-            yield ("spec", list_name, (container["name"],)), container
+            yield ("spec", list_name, ("name", container["name"])), container
 
 
 def _own_digest(template: Mapping[str, Any], writers: Writers) -> str:
@@ -120,7 +133,7 @@ def _own_digest(template: Mapping[str, Any], writers: Writers) -> str:
     is_reduced = annotations != mapping_at(template, "metadata", "annotations")
     for path, container in _containers(template):
         variables = named_entries(container.get("env"))
-        own = [variable for variable in variables if not writers.keeps((*path, "env", (variable["name"],)))]
+        own = [variable for variable in variables if not writers.keeps((*path, "env", ("name", variable["name"])))]
         is_reduced |= len(own) < len(variables)
         spec[str(path[1])].append({**container, "env": own})
     if not is_reduced:
@@ -138,15 +151,43 @@ def _loses_restart_time(template: Mapping[str, Any], writers: Writers) -> bool:
 
 def _kept_handlers(template: Mapping[str, Any], writers: Writers) -> Iterator[tuple[str, str]]:
     for path, container in _containers(template):
-        for probe in PROBES:
+        for place in HANDLER_PLACES:
             for handler in HANDLERS:
-                if handler in mapping_at(container, probe) and writers.keeps((*path, probe, handler)):
-                    yield path_digest((container["name"], probe)), handler
+                if handler in mapping_at(container, *place) and writers.keeps((*path, *place, handler)):
+                    yield path_digest((container["name"], *place)), handler
 
 
-def _mounts_of_kept_containers(template: Mapping[str, Any], writers: Writers) -> Iterator[tuple[str, tuple[str, ...]]]:
+def _kept_volume_sources(template: Mapping[str, Any], writers: Writers) -> Iterator[tuple[str, str]]:
+    """A client-side apply clears the other sources of a volume (`$retainKeys`)."""
+    for volume in named_entries(mapping_at(template, "spec").get("volumes")) if writers.is_server_side else ():
+        for source in volume_sources(volume):
+            if writers.keeps(("spec", "volumes", ("name", volume["name"]), source)):
+                yield volume_key(volume["name"]), source
+
+
+def _kept_mounts(template: Mapping[str, Any], writers: Writers) -> Iterator[tuple[str, tuple[str, ...]]]:
     for path, container in _containers(template):
-        if writers.keeps(path):
-            names = {mount["name"] for mount in named_entries(container.get("volumeMounts"))}
-            if digests := [path_digest((name,)) for name in names if writers.removes(("spec", "volumes", (name,)))]:
-                yield path_digest((container["name"],)), tuple(sorted(digests))
+        mounts = named_entries(container.get("volumeMounts"))
+        mounts = [mount for mount in mounts if writers.removes(("spec", "volumes", ("name", mount["name"])))]
+        if mounts and writers.keeps(path):
+            digests = {path_digest((mount["name"],)) for mount in mounts}
+            yield path_digest((container["name"],)), tuple(sorted(digests))
+            continue
+        for mount in mounts:
+            if writers.keeps((*path, "volumeMounts", ("mountPath", str(mount.get("mountPath"))))):
+                yield mount_key(container["name"], mount), (path_digest((mount["name"],)),)
+
+
+def volume_sources(volume: Mapping[str, Any]) -> list[str]:
+    """Return the fields of a volume that say what it holds. A valid one has a single such field."""
+    return [field for field, value in volume.items() if field != "name" and value is not None]
+
+
+def volume_key(name: str) -> str:
+    """Return what stands for a volume in `KeptTemplateFields.handlers`."""
+    return path_digest(("spec", "volumes", name))
+
+
+def mount_key(container: str, mount: Mapping[str, Any]) -> str:
+    """Return what stands for one mount in `KeptTemplateFields.mounts`."""
+    return f"{path_digest((container,))}/{path_digest((str(mount.get('mountPath')),))}"

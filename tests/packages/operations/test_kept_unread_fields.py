@@ -26,10 +26,10 @@ def snapshot_of(node, live):
     return "snapshot.json"
 
 
-def gate(node, live, manifest):
+def gate(node, live, manifest, *arguments):
     """Return the verdict, and the codes of the findings about the apply."""
     release = write_list("release.json", [manifest])
-    options = ["--no-fixes", "--only-new", "--allow-caveat", "namespace-only", "-o", "json"]
+    options = [*arguments, "--no-fixes", "--only-new", "--allow-caveat", "namespace-only", "-o", "json"]
     report = cli.run("gate", release, "-c", snapshot_of(node, live), *options, exit_codes=cli.ANY_VERDICT).report
     return report["verdict"], {each["code"] for each in report["findings"] if each["code"].startswith("apply-")}
 
@@ -69,6 +69,7 @@ def probed(**handlers):
 
 HTTP, TCP = {"httpGet": {"port": 80}}, {"tcpSocket": {"port": 80}}
 REJECTED, PASSED = ("no", {"apply-rejected"}), ("yes", set())
+DOUBTED = ("unknown", {"apply-may-fail"})
 
 
 @pytest.mark.parametrize(
@@ -86,7 +87,7 @@ def test_new_handler_clashes_with_one_that_the_tool_has_not_applied(tool, writte
 
 
 @pytest.mark.parametrize(
-    ("tool", "expected"), [("apply", REJECTED), ("helm4", REJECTED), ("helm3", ("unknown", {"apply-may-fail"}))]
+    ("tool", "expected"), [("apply", REJECTED), ("helm4", REJECTED), ("flux", REJECTED), ("helm3", DOUBTED)]
 )
 def test_new_handler_clashes_with_one_that_was_set_by_hand(tool, expected):
     live = edited(deployed(PAIR, tool), in_container(readinessProbe=HTTP))
@@ -94,12 +95,86 @@ def test_new_handler_clashes_with_one_that_was_set_by_hand(tool, expected):
     assert gate(LARGE_NODE, live, marked(probed(**TCP), tool)) == expected
 
 
-@pytest.mark.parametrize("tool", ["apply", "helm4"])
+@pytest.mark.parametrize("tool", ["apply", "flux"])
+@pytest.mark.parametrize(("written", "expected"), [({"sleep": {"seconds": 5}}, REJECTED), (HTTP, PASSED)])
+def test_lifecycle_hook_has_one_handler(tool, written, expected):
+    live = edited(deployed(PAIR, tool), in_container(lifecycle={"preStop": HTTP}))
+    manifest = strategic_merge(PAIR, in_container(lifecycle={"preStop": written}))
+
+    assert gate(LARGE_NODE, live, marked(manifest, tool)) == expected
+
+
+@pytest.mark.parametrize(("memory", "expected"), [("2Gi", REJECTED), ("512Mi", PASSED)])
+def test_dry_run_of_flux_meets_the_limit_that_kubectl_has_set(memory, expected):
+    live = edited(deployed(PAIR, "flux"), in_container(resources={"limits": {"memory": "1Gi"}}), "kubectl-set")
+    manifest = strategic_merge(PAIR, in_container(resources={"requests": {"memory": memory}}))
+
+    assert gate(LARGE_NODE, live, marked(manifest, "flux")) == expected
+
+
+def with_volume(manifest, name, **source):
+    return patched(manifest, **in_pod(volumes=[{"name": name, **(source or {"emptyDir": {}})}]))
+
+
+@pytest.mark.parametrize(("tool", "expected"), [("helm4", REJECTED), ("flux", REJECTED), ("apply", PASSED)])
+def test_server_side_apply_keeps_a_volume_source_that_was_set_by_hand(tool, expected):
+    by_hand = {"downwardAPI": {"defaultMode": 420}}
+    live = edited(deployed(PAIR, tool), in_pod(volumes=[{"name": "logs", **by_hand}]))
+
+    assert gate(LARGE_NODE, live, marked(with_volume(PAIR, "logs"), tool)) == expected
+    assert gate(LARGE_NODE, live, marked(with_volume(PAIR, "logs", **by_hand), tool)) == PASSED
+
+
+@pytest.mark.parametrize(("tool", "expected"), [("helm4", REJECTED), ("flux", REJECTED), ("apply", DOUBTED)])
+def test_mount_that_was_added_by_hand_needs_its_volume(tool, expected):
+    def mounting(name):
+        return in_container(volumeMounts=[{"name": name, "mountPath": "/logs"}])
+
+    live = edited(deployed(with_volume(PAIR, "logs"), tool), mounting("logs"))
+    renamed = with_volume(new_image(PAIR), "scratch")
+
+    assert gate(LARGE_NODE, live, marked(renamed, tool)) == expected
+    overwritten = ("no", {"apply-conflict"}) if tool == "helm4" else PASSED
+    assert gate(LARGE_NODE, live, marked(strategic_merge(renamed, mounting("scratch")), tool)) == overwritten
+    assert gate(LARGE_NODE, live, marked(with_volume(new_image(PAIR), "logs"), tool)) == PASSED
+
+
+def ports(*protocols):
+    entries = [{"containerPort": 53, "protocol": protocol, "name": protocol.lower()} for protocol in protocols]
+    return patched(PAIR, **in_pod(containers=[CONTAINER | {"ports": entries}]))
+
+
+@pytest.mark.parametrize(
+    ("tool", "before", "after", "expected"),
+    [
+        ("apply", ports("TCP"), ports("TCP", "UDP"), DOUBTED),
+        ("apply", ports("TCP", "UDP"), ports("UDP"), DOUBTED),
+        ("apply", ports("TCP", "UDP"), new_image(ports("TCP", "UDP")), PASSED),
+        ("apply", PAIR, ports("TCP", "UDP"), PASSED),
+        ("flux", ports("TCP"), ports("TCP", "UDP"), PASSED),
+    ],
+)
+def test_client_side_apply_confuses_ports_with_one_number(tool, before, after, expected):
+    base = write_list("base.json", [marked(before, tool)])
+
+    assert gate(LARGE_NODE, deployed(before, tool), marked(after, tool), "--base", base) == expected
+
+
+@pytest.mark.parametrize(("tool", "expected"), [("flux", REJECTED), ("helm4", REJECTED), ("helm3", DOUBTED)])
+def test_apply_cannot_remove_an_immutable_field(tool, expected):
+    def after_removing(policy):
+        before = m.stateful_set("db", 2, m.pod_spec(100), podManagementPolicy=policy)
+        after = before | {"spec": {key: value for key, value in before["spec"].items() if value != policy}}
+        base = write_list("base.json", [marked(before, tool)])
+        return gate(LARGE_NODE, deployed(before, tool), marked(after, tool), "--base", base)
+
+    assert after_removing("Parallel") == expected
+    assert after_removing("OrderedReady") == PASSED
+
+
+@pytest.mark.parametrize("tool", ["apply", "helm4", "flux"])
 @pytest.mark.parametrize(("name", "expected"), [("scratch", REJECTED), ("logs", PASSED)])
 def test_container_that_was_added_by_hand_needs_its_volume(tool, name, expected):
-    def with_volume(manifest, volume_name):
-        return patched(manifest, **in_pod(volumes=[{"name": volume_name, "emptyDir": {}}]))
-
     shipper = in_container("shipper", image="shipper:1", volumeMounts=[{"name": "logs", "mountPath": "/logs"}])
     live = edited(deployed(with_volume(PAIR, "logs"), tool), shipper)
 

@@ -56,7 +56,7 @@ class ObjectValidation(AdmissionPlugin):
         violations = [] if request.is_answered else list(self._invalid_fields(request))
         yield from violations
         if request.method and not any(violation.is_certain for violation in violations):
-            from kschedctl.control_plane.apiserver.client_side_apply import patch_order_doubts
+            from kschedctl.control_plane.apiserver.client_side_apply import patch_order_doubts, repeated_port_doubts
             from kschedctl.control_plane.apiserver.server_side_apply import apply_violations
             from kschedctl.control_plane.apiserver.variable_clashes import applied_clashes
 
@@ -66,11 +66,17 @@ class ObjectValidation(AdmissionPlugin):
             document = request.document or {}
             yield from applied_clashes(document, request.old_object, request.method, self.inputs.release)
             if request.old_object and (merge := self.inputs.release.merges.get(request.key)):
+                from kschedctl.control_plane.apiserver.dry_run_merge import dry_run_violations
                 from kschedctl.control_plane.apiserver.kept_field_clashes import kept_field_clashes
 
-                yield from kept_field_clashes(merge)
+                if merge.history.dry_run_owners is None:
+                    yield from kept_field_clashes(merge)
+                else:
+                    yield from dry_run_violations(merge, request.old_object, self.inputs.gates)
             if request.method.is_server_side is False:
                 yield from patch_order_doubts(document, request.old_object, self.inputs.release)
+                if request.old_object and not request.method.replaces:
+                    yield from repeated_port_doubts(document, self.inputs.release)
 
     def _invalid_fields(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         obj = request.submitted or request.object
@@ -103,6 +109,10 @@ class ObjectValidation(AdmissionPlugin):
                 yield RuleViolation.of(
                     problem, rule="apply-rejected", is_immutable=True, next_step=_forced_recreation_step(request)
                 )
+        if live is not None and request.partial is None and document and not problems:
+            from kschedctl.control_plane.apiserver.removed_fields import removed_immutable_fields
+
+            yield from removed_immutable_fields(live, obj, document, merge, self.inputs.release, self.inputs.gates)
         if _keeps_rolling_update(live, document) and not (merge and merge.history.is_exact):
             yield RuleViolation(
                 "spec.updateStrategy.rollingUpdate",

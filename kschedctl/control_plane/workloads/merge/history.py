@@ -53,6 +53,7 @@ class ApplyHistory(Struct, frozen=True):
         strategy: How it merges.
         unapplied: The live fields that the previous manifest lacks. None if that manifest is not known.
         owners: The managers of each field that the tool does not own alone, after it has taken over those it adopts.
+        dry_run_owners: The same before it has, if that differs and the tool makes a dry run first.
         previous: The previous manifest itself, if it is known.
         is_exact: Whether the evidence decides every field, even one that only has its default.
         maybe_unapplied: The live fields that it lacks too if Helm's last upgrade has failed.
@@ -71,6 +72,7 @@ class ApplyHistory(Struct, frozen=True):
     kept_template: KeptTemplateFields | None = None
     template_digest: str = ""
     loses_restart_time: bool = False
+    dry_run_owners: Mapping[str, tuple[str, ...]] | None = None
 
     def is_unapplied(self, path: KeyedPath) -> bool:
         """Return whether the previous manifest is known to lack a field."""
@@ -166,7 +168,9 @@ def _server_side_history(
     if not (is_same_tool or is_adopted(last_manager)):
         owners[field_digest(())] = (last_manager,)
     is_exact = ownership.foreign is not None and ownership.server_side
-    return ApplyHistory(tool, Strategy.SERVER_SIDE, None, owners, is_exact=is_exact)
+    before = _server_side_history(tool, ownership, ()) if tool.dry_runs_first and adopted_managers else None
+    dry_run_owners = before.owners if before and before.owners != owners else None
+    return ApplyHistory(tool, Strategy.SERVER_SIDE, None, owners, is_exact=is_exact, dry_run_owners=dry_run_owners)
 
 
 def _owners(ownership: ToolFields) -> dict[str, tuple[str, ...]] | None:

@@ -80,7 +80,8 @@ def test_client_side_apply_removes_only_the_source_that_it_last_applied(old, new
         ("kubectl", "Apply", "kubectl-set", REJECTED),
         ("argocd-controller", "Apply", "kubectl-set", REJECTED),
         ("argocd-controller", "Apply", "kubectl-client-side-apply", PASSES),
-        ("kustomize-controller", "Apply", "kubectl-set", PASSES),
+        ("kustomize-controller", "Apply", "kubectl-set", REJECTED),
+        ("kustomize-controller", "Apply", "kustomize-controller", PASSES),
         ("kustomize-controller", "Apply", "rancher", REJECTED),
     ],
 )
