@@ -46,6 +46,10 @@ class Option(Enum):
     DELETE_FAILED = auto()
     AWAIT = auto()
     """Hold back the bundles that depend on its own until it is healthy."""
+    SKIP_HEALTH_CHECK = auto()
+    """Start the next wave without waiting for it. A hook is awaited all the same."""
+    OUT_OF_SYNC_ONLY = auto()
+    """Neither apply nor await it if it equals its live object. Only its bundle can set this."""
 
 
 class OptionRule(ProductFact, frozen=True, kw_only=True):
@@ -210,6 +214,12 @@ ARGO_CD: Final = DeployTool(
         OptionRule(source=_ARGO_CD_DELETION, option=Option.OUTLIVE_OWNER, key=_HELM_KEEP[0], value=_HELM_KEEP[1]),
         _sync_option(option=Option.CONFIRM_PRUNE, value="Prune=confirm"),
         _sync_option(option=Option.PRUNE_LAST, value="PruneLast=true"),
+        _sync_option(
+            source="argoproj/argo-cd 3fbdf000fa: gitops-engine/pkg/sync/sync_task.go (since 3.7)",
+            option=Option.SKIP_HEALTH_CHECK,
+            value="SkipHealthCheck=true",
+            reads_live=False,
+        ),
         _sync_option(option=Option.FORCE, value="Force=true"),
         _sync_option(option=Option.REPLACE, value="Replace=true"),
         _sync_option(
@@ -254,17 +264,18 @@ OWNER_TOOLS: Final[Mapping[str, DeployTool]] = {
     ),
 }
 """The resources that deploy manifests, and whose annotations protect an object from each."""
-OWNER_MARKS: Final = (
-    *(f"{group}/{part}" for group in (_FLUX_GROUP, "helm.toolkit.fluxcd.io") for part in ("name", "namespace")),
-    *ARGO_CD.markers,
-)
-"""The labels and annotations that say no more than which of those deploys an object."""
+SYNC_OWNER_MARKS: Final = (f"{_FLUX_GROUP}/name", f"{_FLUX_GROUP}/namespace", *ARGO_CD.markers)
+OWNER_MARKS: Final = (*SYNC_OWNER_MARKS, "helm.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/namespace")
+"""The labels and annotations that say no more than which of those deploys an object. The first name no release."""
 KUSTOMIZATION: Final = OrderedBundle(
     source=f"{_FLUX} (checkDependencies, checkHealth, apply, prune)",
     group=_FLUX_GROUP,
     kind="Kustomization",
     options={("force", True): Option.FORCE},
 )
+
+SELECTIVE_SYNC: Final = "ApplyOutOfSyncOnly=true"
+"""The sync option of an Application for `Option.OUT_OF_SYNC_ONLY` (`filterOutOfSyncTasks` in Argo CD)."""
 
 CHART_LABEL: Final = ("app.kubernetes.io/managed-by", "Helm")
 RELEASE_LABEL: Final = "app.kubernetes.io/instance"

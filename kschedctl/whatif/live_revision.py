@@ -6,18 +6,15 @@ from collections.abc import Container, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.deployed import is_deployed_as
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
-from kschedctl.control_plane.workloads.merge.stored_object import needs_recreating, with_live_state
 from kschedctl.control_plane.workloads.release import is_hook
-from kschedctl.control_plane.workloads.replica_sets import template_changed
-from kschedctl.control_plane.workloads.same_settings import has_same_settings
-from kschedctl.control_plane.workloads.workload import pod_template, user_facing_key
+from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.errors import Place
-from kschedctl.objects.apps import CronJob, Job
+from kschedctl.objects.apps import CronJob
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod import Pod
 from kschedctl.simulation.store import Store
 
 
@@ -57,19 +54,4 @@ def _live_object(manifest: TopLevel, cluster: Store) -> TopLevel | None:
 
 
 def _is_deployed(manifest: TopLevel, cluster: Store) -> bool:
-    live = _live_object(manifest, cluster)
-    if live is None or isinstance(manifest, Pod) or is_hook(manifest):
-        return False
-    if not (isinstance(manifest, WORKLOAD_TYPES) and isinstance(live, WORKLOAD_TYPES)):
-        return has_same_settings(live, manifest)
-    if _is_suspended(manifest) != _is_suspended(live):
-        return False
-    if replica_count(with_live_state(manifest, live)) != replica_count(live):
-        return False
-    if isinstance(manifest, Job):
-        return not needs_recreating(manifest, live)
-    return template_changed(pod_template(live), pod_template(manifest)) is False
-
-
-def _is_suspended(workload: TopLevel) -> bool:
-    return isinstance(workload, Job | CronJob) and bool(workload.spec.suspend)
+    return not is_hook(manifest) and is_deployed_as(manifest, _live_object(manifest, cluster))

@@ -64,7 +64,7 @@ def load_manifests(
         from kschedctl.whatif.ordered_bundles import with_bundle_marks
 
         objects, skipped_objects = with_bundle_marks(objects, source_locations, skipped_objects)
-    return ManifestSet(
+    manifests = ManifestSet(
         objects,
         source_locations,
         loaded_input.skipped,
@@ -74,6 +74,11 @@ def load_manifests(
         namespace=str(namespace or "default"),
         omissions=omissions,
     )
+    if any(kind == "Application" for _, kind in loaded_input.skipped):
+        from kschedctl.whatif.selective_syncs import with_selective_sync_marks
+
+        return with_selective_sync_marks(manifests)
+    return manifests
 
 
 def _without_omissions(loaded: LoadedObjects) -> LoadedObjects:

@@ -9,6 +9,7 @@ from msgspec import Struct, field
 
 from kschedctl.control_plane.admission.update_validation import update_problem
 from kschedctl.control_plane.workloads.deletion import Fate, deletion_in
+from kschedctl.control_plane.workloads.deployed import is_deployed_as
 from kschedctl.control_plane.workloads.workload import WORKLOAD_TYPES, WorkloadKey, user_facing_key
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import Namespace
@@ -206,11 +207,16 @@ class Release:
             is_dependency = not self.tool.has_waves and self.has_option(obj, Option.AWAIT)
             if is_dependency or (step.wave and not self.tool.has_waves):
                 step.tool = FLUX
-            if self.tool.has_waves or is_dependency:
+            if (self.tool.has_waves and self._is_health_checked(obj)) or is_dependency:
                 step.awaited.append(obj)
                 is_finite_pod = isinstance(obj, Pod) and obj.spec.restart_policy in ("Never", "OnFailure")
                 if is_finite_pod or isinstance(obj, Job):
                     step.finishing.append(obj)
+
+    def _is_health_checked(self, obj: TopLevel) -> bool:
+        live = self.live_object(obj) if self.has_option(obj, Option.OUT_OF_SYNC_ONLY) else None
+        is_in_sync = type(live) is type(obj) and is_deployed_as(obj, live)
+        return not (is_in_sync or self.has_option(obj, Option.SKIP_HEALTH_CHECK))
 
     def _add_hooks(self, hooks: Sequence[TopLevel], existing_objects: Iterable[TopLevel]) -> None:
         """Add the hooks that run.

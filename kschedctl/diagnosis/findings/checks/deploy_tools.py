@@ -42,7 +42,7 @@ WAVE_DEADLOCK = register(
     Stage.APPLY,
     Weight.BLOCKER,
     "The deploy tool waits for something that never happens: for a PVC to bind before its first pod or to be deleted "
-    "while in use, for a suspended or failed Job, or for a paused Deployment.",
+    "while in use, for a suspended or failed Job, or for a paused or unhealthy workload.",
     "the release waits forever for {}",
     "Move the PVC to the sync wave or Kustomization of the first pod that uses it",
     excuse=Excuse.SHARED,
@@ -151,17 +151,46 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
             )
 
 
+@runs_on(SettledCluster)
+def unhealthy_waves(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the workloads that lacked pods before the release, if a later sync wave has a part of the change."""
+    release = settled.cached(release_of)
+    manifests = manifests_of(settled)
+    if not release.tool.has_waves or manifests.is_baseline:
+        return
+    from kschedctl.whatif.held_waves import held_waves  # only Argo CD needs it
+
+    blockers = {controller.blocker.blocker for controller in release_controllers(settled) if controller.blocker}
+    for wave in held_waves(release, manifests, settled.result):
+        if wave.workload in blockers:
+            continue
+        title = title_of(wave.workload)
+        state = "a pending pod" if wave.is_pending else "a pod that is not ready"
+        advice = f"Repair {title} first"
+        yield WAVE_DEADLOCK.finding(
+            f"Argo CD applies {titles_of(wave.held)} only after {title}, which has {state}",
+            [wave.workload],
+            evidence=[f"Sync wave {wave.wave} ends only when all its objects are healthy, even unchanged ones."],
+            weight=Weight.BLOCKER if wave.is_certain else Weight.UNKNOWN,
+            place=manifests.locate_field(wave.workload),
+            next_step=f"{advice}, or move it to the last sync wave",
+            proposals=[_last_wave(release, wave.workload, advice)],
+        )
+
+
+def _last_wave(release: Release, workload: WorkloadKey, other_advice: str) -> Proposal:
+    wave = max(step.wave for step in release.steps) + 1
+    patch = ProposedPatch.of(workload, add_op(str(wave), "metadata", "annotations", release.tool.weights[0]))
+    instruction = f"Deploy it last, in sync wave {wave}"
+    return Proposal(instruction, patches=[patch], names_object=True, other_advice=other_advice, is_workaround=True)
+
+
 def _idle_workload_step(release: Release, workload: WorkloadKey, field: str) -> tuple[str, list[Proposal]]:
     """Say how to get past a workload that `field` keeps idle, or else past a failed Job."""
     advice = f"{'Resume' if field else 'Delete'} {title_of(workload)}"
     proposals = [_resumption(workload, field)] if field else []
     if release.tool.has_waves:
-        wave = max(step.wave for step in release.steps) + 1
-        patch = ProposedPatch.of(workload, add_op(str(wave), "metadata", "annotations", release.tool.weights[0]))
-        instruction = f"Deploy it last, in sync wave {wave}"
-        proposals.append(
-            Proposal(instruction, patches=[patch], names_object=True, other_advice=advice, is_workaround=True)
-        )
+        proposals.append(_last_wave(release, workload, advice))
     return advice, proposals
 
 

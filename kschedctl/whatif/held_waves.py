@@ -1,0 +1,136 @@
+"""Find the changes that Argo CD never applies, since a workload of an earlier wave is unhealthy already.
+
+The simulation takes all manifests for one sync, so its waves wait only for their own new pods. A pod that was stuck
+before stops the later waves of its own Application, and no others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+from typing import NamedTuple
+
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet, record_of
+from kschedctl.control_plane.workloads.release import Release, ReleaseStep, is_hook, weight_of
+from kschedctl.control_plane.workloads.workload import user_facing_key
+from kschedctl.objects.apps import CronJob
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.products.deploy_tools import ARGO_CD, Option, Phase
+from kschedctl.products.sync_errors import RENDERED
+from kschedctl.sources.parsing.untyped_data import mapping_at
+from kschedctl.whatif.base_revision import keys_as_in_base
+from kschedctl.whatif.deletion_marks import skipped_key
+from kschedctl.whatif.live_revision import deployed_keys
+from kschedctl.whatif.selective_syncs import applications_in
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.unstarted_pods import unready_loaded_pods
+
+
+class HeldWave(NamedTuple):
+    """A wave that does not end.
+
+    Attributes:
+        workload: What it waits for.
+        wave: Its number.
+        held: The changed objects and the hooks of later waves.
+        is_pending: Whether that workload has a pod without a node. Otherwise, it has one that is not ready.
+        is_certain: Whether the input shows that the Application waits, and that the pod cannot recover by itself.
+    """
+
+    workload: WorkloadKey
+    wave: int
+    held: list[WorkloadKey]
+    is_pending: bool
+    is_certain: bool
+
+
+class _Task(NamedTuple):
+    """An object of a sync, as in Argo CD's `syncTask`."""
+
+    key: WorkloadKey
+    obj: TopLevel
+    position: tuple[Phase, int]
+    is_changed: bool
+
+
+def held_waves(release: Release, manifests: ManifestSet, result: SimulationResult) -> Iterator[HeldWave]:
+    """Yield each unhealthy workload that keeps a part of the change from being applied."""
+    pending = {pod.workload for pod in result.tried_pods if pod.was_pending and not pod.placed}
+    unready_pods = (pod for pod in unready_loaded_pods(result) if not pod.is_terminating)
+    unhealthy = pending.union(map(result.api_state.workload_of, unready_pods))
+    sync = _Sync(release, manifests, result)
+    for step in release.steps if unhealthy else ():
+        workloads = {user_facing_key(obj): obj for obj in step.objects if _has_health(obj)}
+        for key, obj in workloads.items():
+            if key in unhealthy and sync.awaits(obj, step) and (held := sync.held_by(obj, step)):
+                is_built_in = key.kind == type(obj).__name__  # the health of other kinds is up to a script
+                is_certain = key in pending and is_built_in and sync.has_application_of(obj)
+                yield HeldWave(key, step.wave, held, key in pending, is_certain)
+
+
+def _has_health(obj: TopLevel) -> bool:
+    return isinstance(obj, (Pod, *WORKLOAD_TYPES)) and not (isinstance(obj, CronJob) or is_hook(obj))
+
+
+def _application_of(obj: TopLevel | None) -> str:
+    marks = obj.metadata.labels | obj.metadata.annotations if obj else {}
+    return next((marks[key].partition(":")[0] for key in ARGO_CD.markers if key in marks), "")
+
+
+class _Sync:
+    def __init__(self, release: Release, manifests: ManifestSet, result: SimulationResult) -> None:
+        self._release = release
+        self._manifests = manifests
+        self._result = result
+
+    def awaits(self, obj: TopLevel, step: ReleaseStep) -> bool:
+        """A base revision also shows a change in a field that the live object does not keep."""
+        if self._release.has_option(obj, Option.SKIP_HEALTH_CHECK):
+            return False
+        return any(other is obj for other in step.awaited) or user_facing_key(obj) not in self._unchanged_keys
+
+    def held_by(self, workload: TopLevel, step: ReleaseStep) -> list[WorkloadKey]:
+        """Return what comes after a workload in its Application. Without any change, that does not sync."""
+        tasks = [task for task in self._tasks if self._is_same_application(workload, task.obj)]
+        if not any(task.is_changed for task in tasks):
+            return []
+        later = (task for task in tasks if task.position > (step.phase, step.wave))
+        return list(dict.fromkeys(task.key for task in later if task.is_changed or is_hook(task.obj)))
+
+    def has_application_of(self, obj: TopLevel) -> bool:
+        """`render` strips the sync options of an Application that it could not evaluate."""
+        name = _application_of(obj) or _application_of(self._release.live_object(obj))
+        return any(
+            name in (application.key.name, f"{application.key.namespace}_{application.key.name}")
+            and mapping_at(application.skipped.data, "metadata", "annotations").get(RENDERED, "true") == "true"
+            for application in applications_in(self._manifests)
+        )
+
+    def _is_same_application(self, workload: TopLevel, other: TopLevel) -> bool:
+        if name := _application_of(workload):
+            return name == _application_of(other)
+        names = [_application_of(self._release.live_object(obj)) for obj in (workload, other)]
+        return names[0] == names[1] if all(names) else (other.metadata.namespace in ("", workload.namespace))
+
+    @cached_property
+    def _unchanged_keys(self) -> set[WorkloadKey]:
+        if self._manifests.base_documents:
+            return keys_as_in_base(self._manifests)
+        return deployed_keys(self._manifests, self._result.api_state.loaded)
+
+    @cached_property
+    def _tasks(self) -> list[_Task]:
+        tasks = []
+        for step in self._release.steps:
+            for obj in (*step.objects, *filter(self._release.live_object, step.pruned)):
+                key = user_facing_key(obj)
+                is_changed = key not in self._unchanged_keys and not is_hook(obj)
+                tasks.append(_Task(key, obj, (step.phase, step.wave), is_changed))
+        # Only a base revision shows whether an object of another kind changes.
+        for skipped in self._manifests.skipped_objects if self._manifests.base_documents else ():
+            if not (skipped.is_unchanged or is_hook(record := record_of(skipped))):
+                key = skipped_key(skipped, self._manifests.namespace)
+                tasks.append(_Task(key, record, (Phase.MAIN, weight_of(record, ARGO_CD)), is_changed=True))
+        return tasks
