@@ -146,6 +146,7 @@ class Checkout:
         self.branches: set[str] = set()
         self.sync_problems: set[str] = set()
         self._refs = cache(self._list_refs)
+        self._pinned_roots: set[Path] = set()
         self.possible_url = ""
         self.current = RenderedApplication()
         self.owners: dict[Key, list[str]] = {}
@@ -230,7 +231,9 @@ class Checkout:
         if refs := self._refs(f"refs/heads/{name}", f"refs/remotes/*/{name}"):
             return self._branch(name, refs)
         if _PINNED_REVISION.fullmatch(revision) or self._refs(f"refs/tags/{revision}"):
-            return self.programs.clone(str(self.options.root), revision)
+            root = self.programs.clone(str(self.options.root), revision)
+            self._pinned_roots.add(root)
+            return root
         # A checkout in CI lacks most branches, so one that the base revision uses is taken to exist.
         if self.previous and self.previous.branches and revision not in self.previous.branches:
             raise RenderError(f"this checkout has no branch or tag {revision}; correct the name, or fetch it")
@@ -241,7 +244,9 @@ class Checkout:
         if path.strip("./") and os.path.exists(self.root / name):
             self.possible_url = url
         root = self.programs.fetch(url, revision or "HEAD")
-        if not _PINNED_REVISION.fullmatch(revision):
+        if _PINNED_REVISION.fullmatch(revision):
+            self._pinned_roots.add(root)
+        else:
             self.current.foreign_sources.append(ForeignSource(url, root, name))
         return root
 
@@ -257,7 +262,7 @@ class Checkout:
         return self.programs.run("git", "for-each-ref", *patterns, task="listing the branches")
 
     def require_directory(self, application: RenderedApplication, root: Path, path: str) -> Path:
-        """Return the directory of a source. One that was never here may be on another branch."""
+        """Return the directory of a source. One that was never here may be on another branch, unless it is pinned."""
         directory = inside(root, root, path)
         application.add_directory(root, directory)
         if self.options.is_output(self.options.root / directory.relative_to(root)):
@@ -265,6 +270,8 @@ class Checkout:
             raise UsageError(f"--output would overwrite {path}, which {application.name} applies", hint=hint)
         if directory.is_dir():
             return directory
+        if self.programs.original_of(root) in self._pinned_roots and not (root / ".gitmodules").exists():
+            raise RenderError(f"directory {path} not found in the pinned revision", SyncErrorCode.PATH_NOT_FOUND)
         is_lost = False
         if self.previous and self.branches <= self.previous.branches:
             before = self.in_base(application.name)

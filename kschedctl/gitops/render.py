@@ -24,6 +24,7 @@ from kschedctl.gitops.options import RenderOptions
 from kschedctl.gitops.output import add_build_errors, annotated_documents, file_texts, reason_of
 from kschedctl.gitops.output_directory import OutputDirectory
 from kschedctl.gitops.programs import Programs
+from kschedctl.gitops.renamed_owners import renamed_owners
 from kschedctl.gitops.revision import render_revision
 from kschedctl.gitops.scratch import scratch_directory
 from kschedctl.gitops.trees import Tree
@@ -248,6 +249,8 @@ def _differences(
     deletions = OwnerDeletions(base.applications if base else {}, head.applications, set(names))
     after = annotated_documents(head, deletions.recreated)
     before = annotated_documents(base, deletions.removed) if base else {}
+    for old_name, new_name in renamed_owners(base, head) if base else ():
+        before[old_name].append(after[new_name][0])  # so that the gate takes its doubt for one that the base has too
     owners = {name for key in ambiguous_keys for name in head.owners[key]} | deletions.dependent_names()
     # An edit that has no effect on this Kubernetes version may have one on the cluster's.
     versioned = {

@@ -10,6 +10,7 @@ from kschedctl.gitops.argo_cd.application_sets import render_application_set
 from kschedctl.gitops.argo_cd.applications import render_application
 from kschedctl.gitops.argo_cd.clusters import unify_destinations
 from kschedctl.gitops.argo_cd.restrictions import application_problems
+from kschedctl.gitops.argo_cd.set_policies import overridden_policies
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Document, get, key_of, objects_in
 from kschedctl.gitops.failures import RenderError, reading_repository
@@ -108,6 +109,7 @@ def _conclude(checkout: Checkout, application: RenderedApplication) -> None:
         application.error.sync_error = None
     try:
         with reading_repository():
+            application.doubts |= dict.fromkeys(overridden_policies(checkout, application.resource))
             check_dependencies(checkout, application)
     except RenderError as error:
         if error.sync_error:

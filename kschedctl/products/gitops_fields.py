@@ -95,12 +95,17 @@ _KUSTOMIZATION: Final = _kustomize(
     },
 )
 
+HELM_CHART_FIELDS: Final = ("chart", "ignoreMissingValuesFiles", "sourceRef", "valuesFiles", "version")
+"""The fields of a HelmRelease's `spec.chart.spec` that the kind OCIRepository must not have."""
 _CHART: Final = _helm(
-    handled="chart ignoreMissingValuesFiles sourceRef valuesFiles version",
-    no_effect="interval reconcileStrategy verify",
-    unsupported="certSecretRef ignore insecure layerSelector provider proxySecretRef ref secretRef "
-    "serviceAccountName suspend timeout url",
+    handled=f"{' '.join(HELM_CHART_FIELDS)} ref suspend url",
+    no_effect="certSecretRef insecure interval layerSelector provider proxySecretRef reconcileStrategy secretRef "
+    "serviceAccountName timeout verify",
+    unsupported="ignore",
     children={
+        **dict.fromkeys(("certSecretRef", "proxySecretRef", "secretRef"), _NAME),
+        "layerSelector": _helm(no_effect="mediaType operation"),
+        "ref": _helm(handled="digest semver semverFilter tag"),
         "sourceRef": _REFERENCE,
         "verify": _helm(
             no_effect="matchOIDCIdentity provider secretRef trustedRootSecretRef",
@@ -129,7 +134,7 @@ _HELM_RELEASE: Final = _helm(
             handled="kind spec",
             no_effect="metadata",
             required="spec",
-            choices={"kind": "HelmChart"},
+            choices={"kind": "HelmChart OCIRepository"},
             children={"metadata": _METADATA, "spec": _CHART},
         ),
         "chartRef": _REFERENCE,
@@ -286,7 +291,7 @@ _APPLICATION_SET: Final = _argo(
             },
         ),
         "syncPolicy": _argo(
-            handled="applicationsSync preserveResourcesOnDeletion", choices={"applicationsSync": "sync"}
+            handled="applicationsSync preserveResourcesOnDeletion", choices={"applicationsSync": "sync create-update"}
         ),
         "template": _TEMPLATE,
     },
@@ -321,6 +326,12 @@ POST_RENDERED_HOOKS: Final = ControllerDefault(
     since=(1, 6),
     flux_since=(2, 9),
     disabled_by="UseHelm3Defaults=true",
+)
+INLINE_OCI_SOURCES: Final = ControllerDefault(
+    source="fluxcd/helm-controller v1.7.3: CHANGELOG.md, api/v2/helmrelease_types.go",
+    controller="helm-controller",
+    since=(1, 7),
+    flux_since=(2, 10),
 )
 _helm_removal = partial(
     ControllerDefault, source="fluxcd/helm-controller v1.7.3: CHANGELOG.md", controller="helm-controller"

@@ -19,10 +19,10 @@ from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import VERSION_LABELS
-from kschedctl.products.deploy_tools import DELETION, OWNER_MARKS, OWNER_TOOLS
+from kschedctl.products.deploy_tools import ARGO_CD, DELETION, FLUX, OWNER_MARKS, OWNER_TOOLS, SYNC_OWNER_MARKS
 from kschedctl.sources.operators.embedded_template import running_pods
 from kschedctl.sources.parsing.provenance import ManifestDocument
-from kschedctl.sources.parsing.untyped_data import mapping_at
+from kschedctl.sources.parsing.untyped_data import mapping_at, without_marks
 from kschedctl.sources.validation.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.whatif.resource_edits import changes_only_settings, restarted_workloads
 
@@ -105,15 +105,10 @@ def _skipped_documents(manifest_set: ManifestSet) -> dict[tuple[str, str, int, s
 def _content(document: ManifestDocument | None) -> Mapping[str, Any] | None:
     if document is None:
         return None
-    metadata = mapping_at(document.data, "metadata")
     ignored = {*VERSION_LABELS, *OWNER_MARKS}
     # What a bundle deploys may not be rendered, and then only this mark shows that it is at stake.
     ignored.update([] if document.data["kind"] in OWNER_TOOLS else [DELETION])
-    marks = {
-        field: {key: value for key, value in mapping_at(metadata, field).items() if key not in ignored}
-        for field in ("labels", "annotations")
-    }
-    return {**document.data, "metadata": {**metadata, **marks}}
+    return without_marks(document.data, ignored)
 
 
 def _references(data: object) -> Iterator[tuple[object, str]]:
@@ -132,10 +127,36 @@ def unchanged_keys(base: ManifestSet, release: ManifestSet) -> set[WorkloadKey]:
     """Return the objects that are the same in both revisions, as findings name them."""
     before = _by_key(base)
     after = _by_key(release)
+    owner_names = {
+        mapping_at(obj.data, "metadata").get("name") for obj in base.skipped_objects if obj.kind in OWNER_TOOLS
+    }
     changed_keys = {
-        user_facing_key(obj) for key, obj in (*before.items(), *after.items()) if before.get(key) != after.get(key)
+        user_facing_key(obj)
+        for key, obj in (*before.items(), *after.items())
+        if before.get(key) != after.get(key) and not _has_only_new_owner(before.get(key), after.get(key), owner_names)
     }
     return {*map(user_facing_key, after.values()), *skipped_keys(release, is_unchanged=True)} - changed_keys
+
+
+def _has_only_new_owner(old: TopLevel | None, new: TopLevel | None, owner_names: Collection[object]) -> bool:
+    """Return whether an object passes to another Kustomization or Application, and is not deleted on the way.
+
+    One that may be deleted has a mark for that, provided that its old owner is among the manifests.
+    """
+    if old is None or new is None:
+        return False
+    marks = old.metadata.labels | old.metadata.annotations
+    owners = (marks[key].partition(":")[0] for key in (*FLUX.markers, *ARGO_CD.markers) if key in marks)
+    return any(owner in owner_names for owner in owners) and _with_any_owner(old) == _with_any_owner(new)
+
+
+def _with_any_owner(obj: TopLevel) -> TopLevel:
+    """Blank the marks rather than drop them, because another tool applies differently."""
+    labels, annotations = (
+        {key: "" if key in SYNC_OWNER_MARKS else value for key, value in marks.items()}
+        for marks in (obj.metadata.labels, obj.metadata.annotations)
+    )
+    return replace(obj, metadata=replace(obj.metadata, labels=labels, annotations=annotations))
 
 
 def skipped_keys(release: ManifestSet, *, is_unchanged: bool) -> set[WorkloadKey]:

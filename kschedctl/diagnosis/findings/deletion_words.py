@@ -24,7 +24,7 @@ _BEFORE_DELETING: Final = {
 _BEFORE_MOVING: Final = {
     "Kustomization": "set prune: false on {}",
     "HelmRelease": _KEEP_IN_CHART,
-    "Application": "turn off automated.prune for {}",
+    "Application": "annotate the objects that leave {} with argocd.argoproj.io/sync-options: Prune=false",
     "ApplicationSet": _PRESERVE,
 }
 

@@ -25,13 +25,13 @@ from kschedctl.gitops.documents import (
 )
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.flux.kustomizations import mark_owner
-from kschedctl.gitops.flux.references import controller_has, resolve, source_files
+from kschedctl.gitops.flux.references import controller_has, installed_controller_has, resolve, source_files
 from kschedctl.gitops.flux.values import read_values, release_values
 from kschedctl.gitops.helm import ChartRelease
 from kschedctl.gitops.kustomize import build
 from kschedctl.gitops.repository_files import read_text
 from kschedctl.products.deploy_tools import HELM_TEST_EVENTS
-from kschedctl.products.gitops_fields import POST_RENDERED_HOOKS
+from kschedctl.products.gitops_fields import HELM_CHART_FIELDS, INLINE_OCI_SOURCES, POST_RENDERED_HOOKS
 from kschedctl.products.sync_errors import SyncErrorCode
 
 
@@ -138,6 +138,13 @@ def _chart(checkout: Checkout, application: RenderedApplication) -> tuple[Path, 
     if bool(spec.get("chart")) == bool(spec.get("chartRef")):
         raise RenderError("exactly one of spec.chart and spec.chartRef must be set", SyncErrorCode.INVALID_SPEC)
     chart_spec = get(spec, "chart.spec", {})
+    if get(spec, "chart.kind") == "OCIRepository":
+        _check_inline_source(checkout, chart_spec)
+        application.is_suspended |= bool(chart_spec.get("suspend"))
+        chart = _pull_artifact(checkout, chart_spec, "spec.chart.spec")
+        return chart, chart, {}
+    if chart_spec.get("url"):
+        raise RenderError("spec.chart.spec.url requires spec.chart.kind: OCIRepository", SyncErrorCode.INVALID_SPEC)
     reference = spec.get("chartRef") or chart_spec["sourceRef"]
     if reference["kind"] == "HelmChart":
         chart_spec = _source_spec(checkout, application, reference)
@@ -150,11 +157,29 @@ def _chart(checkout: Checkout, application: RenderedApplication) -> tuple[Path, 
     source = _source_spec(checkout, application, reference)
     if reference["kind"] == "HelmRepository":
         chart = checkout.programs.pull(source["url"], chart_spec["chart"], str(chart_spec.get("version", "")))
-    elif get(source, "ref.semverFilter") or (get(source, "ref.digest") and not get(source, "ref.tag")):
-        raise RenderError(f"OCIRepository {reference['name']}: only ref.tag and ref.semver are supported")
     else:
-        chart = checkout.programs.pull(source["url"], "", str(get(source, "ref.semver") or get(source, "ref.tag", "")))
+        chart = _pull_artifact(checkout, source, f"OCIRepository {reference['name']}")
     return chart, chart, chart_spec
+
+
+def _check_inline_source(checkout: Checkout, source: Object) -> None:
+    """Follow the validation rules of `HelmChartTemplate`, which allow the defaults of the other kind."""
+    if installed_controller_has(checkout, INLINE_OCI_SOURCES) is False:
+        raise RenderError("spec.chart.kind needs helm-controller 1.7", SyncErrorCode.INVALID_SPEC)
+    if not source.get("url"):
+        raise RenderError("spec.chart.spec.url is required for the kind OCIRepository", SyncErrorCode.INVALID_SPEC)
+    defaults = {"version": "*", "reconcileStrategy": "ChartVersion"}
+    for name in (*HELM_CHART_FIELDS, "reconcileStrategy"):
+        if source.get(name) not in (None, defaults.get(name)):
+            message = f"spec.chart.spec.{name} cannot be set for the kind OCIRepository"
+            raise RenderError(message, SyncErrorCode.INVALID_SPEC)
+
+
+def _pull_artifact(checkout: Checkout, source: Object, label: str) -> Path:
+    """Return the chart that the spec of an OCIRepository names."""
+    if get(source, "ref.semverFilter") or (get(source, "ref.digest") and not get(source, "ref.tag")):
+        raise RenderError(f"{label}: only ref.tag and ref.semver are supported")
+    return checkout.programs.pull(source["url"], "", str(get(source, "ref.semver") or get(source, "ref.tag", "")))
 
 
 def _source_spec(checkout: Checkout, application: RenderedApplication, reference: Object) -> Object:

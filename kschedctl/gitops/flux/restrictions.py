@@ -2,21 +2,35 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
+from itertools import pairwise
+from typing import Final
 
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Key, Object, get, key_of
 from kschedctl.gitops.failures import RenderError
-from kschedctl.gitops.flux.references import installed_controller_has, is_deleted, is_generated, reference_key
+from kschedctl.gitops.flux.references import (
+    find_object,
+    installed_controller_has,
+    is_deleted,
+    is_generated,
+    reference_key,
+)
 from kschedctl.objects.kinds import is_known_namespaced
 from kschedctl.products.gitops_fields import REMOVED_FLUX_VERSIONS
 from kschedctl.products.sync_errors import SyncErrorCode
+
+_VARIABLES: Final = {"self": "object", "dep": "params"}
+"""Those of `readyExpr`, and their stand-ins in the environment of admission policies."""
+_WRITTEN_PATHS: Final = ("metadata.name", "metadata.namespace", "metadata.labels", "metadata.annotations", "spec")
 
 
 def flux_problems(checkout: Checkout, application: RenderedApplication) -> Iterator[RenderError]:
     """Yield why a Kustomization or a HelmRelease fails. A problem without a `sync_error` is only a doubt."""
     yield from _removed_version(checkout, str(application.resource["apiVersion"]))
     yield from _missing_health_checks(checkout, application)
+    yield from _unmet_dependencies(checkout, application)
 
 
 def _removed_version(checkout: Checkout, api_version: str) -> Iterator[RenderError]:
@@ -43,6 +57,28 @@ def _missing_health_checks(checkout: Checkout, application: RenderedApplication)
             yield RenderError(f"{subject} ({_api_version(check)}) {place}, which is not among the rendered objects")
         elif is_deleted(checkout, old_key):
             yield RenderError(f"{subject}, which this change deletes", SyncErrorCode.REFERENCE_NOT_FOUND)
+
+
+def _unmet_dependencies(checkout: Checkout, application: RenderedApplication) -> Iterator[RenderError]:
+    """Yield the dependencies whose `readyExpr` does not hold for the manifests, whatever their status will be."""
+    resource = application.resource
+    for entry in () if application.is_suspended else get(resource, "spec.dependsOn", []):
+        key = reference_key(entry | {"kind": resource["kind"]}, application.namespace)
+        dependency = find_object(checkout, key)
+        if dependency and entry.get("readyExpr") and _is_never_true(str(entry["readyExpr"]), resource, dependency):
+            yield RenderError(f"spec.dependsOn: the readyExpr for {key[3]} is not true for these manifests")
+
+
+def _is_never_true(expression: str, resource: Object, dependency: Object) -> bool:
+    from kschedctl.cel.operators import tokenize  # few resources have an expression
+    from kschedctl.cel.policy_scope import ExpressionFailure, PolicyScope
+
+    words = [word for _, word in tokenize(expression)]
+    renamed = (word if before == "." else _VARIABLES.get(word, word) for before, word in pairwise(["", *words]))
+    values = {_VARIABLES["self"]: resource, _VARIABLES["dep"]: dependency}
+    scope = PolicyScope(json.loads(json.dumps(values, default=str)), dict.fromkeys(values, _WRITTEN_PATHS), (), {})
+    result = scope.evaluate("".join(renamed))
+    return not result.is_unknown if isinstance(result, ExpressionFailure) else result is not True
 
 
 def _checked_key(checkout: Checkout, check: Object) -> Key | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -37,6 +37,16 @@ def mapping_at(raw_data: Mapping[str, Any], *path: str | int) -> Mapping[str, An
     """Return the mapping at a path, or an empty one if the value is missing or not a mapping."""
     nested_value = value_at(raw_data, path)
     return nested_value if isinstance(nested_value, Mapping) else _EMPTY_MAPPING
+
+
+def without_marks(document: Mapping[str, Any], keys: Container[str]) -> dict[str, Any]:
+    """Return a copy of a manifest without some labels and annotations."""
+    metadata = mapping_at(document, "metadata")
+    marks = {
+        field: {key: value for key, value in mapping_at(metadata, field).items() if key not in keys}
+        for field in ("labels", "annotations")
+    }
+    return {**document, "metadata": {**metadata, **marks}}
 
 
 def scalars_in(data: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any]]:

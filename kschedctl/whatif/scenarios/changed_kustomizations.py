@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet, record_of
@@ -10,6 +11,7 @@ from kschedctl.control_plane.workloads.release import Release
 from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.errors import Place
 from kschedctl.objects.meta import TopLevel
+from kschedctl.sources.parsing.untyped_data import mapping_at
 from kschedctl.whatif.deletion_marks import skipped_key
 from kschedctl.whatif.ordered_bundles import Kustomizations, labeled_kustomization
 
@@ -31,6 +33,7 @@ class ChangedKustomizations:
             for obj, place in zip(manifests.objects, manifests.source_locations, strict=True)
         ]
         owners = {owner for key, _, owner in members if key in changed}
+        owners.update(_new_owners(manifests))
         owners.update(self._owner(obj, Place()) for obj in pruned)
         for skipped in manifests.skipped_objects:
             owner = self._owner(record_of(skipped), skipped.place)
@@ -56,3 +59,20 @@ class ChangedKustomizations:
     def include(self, keys: Collection[WorkloadKey], file: str | None = None) -> bool:
         """Return whether one of some objects, or a file, is applied together with a changed object."""
         return not self._keys.isdisjoint(keys) or file in self._files
+
+
+def _new_owners(manifests: ManifestSet) -> Iterator[WorkloadKey | None]:
+    """Yield the Kustomizations that take over an object. Even an unchanged one stops them if it is refused."""
+    before = _labeled_owners(manifests.base_documents)
+    documents = manifests.raw_input.documents if manifests.raw_input and before else ()
+    after = _labeled_owners(document.data for document in documents)
+    return (owner for key, owner in after.items() if before.get(key, owner) != owner)
+
+
+def _labeled_owners(documents: Iterable[Mapping[str, Any]]) -> dict[tuple[str, ...], WorkloadKey | None]:
+    owners = {}
+    for document in documents:
+        metadata = mapping_at(document, "metadata")
+        key = tuple(map(str, (document.get("kind"), metadata.get("namespace"), metadata.get("name"))))
+        owners[key] = labeled_kustomization(mapping_at(metadata, "labels"))
+    return owners

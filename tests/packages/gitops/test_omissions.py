@@ -177,8 +177,8 @@ def test_kube_config_is_doubted_if_only_it_explains_a_workload(live, is_doubted,
     assert bool(doubts("root")) == is_doubted
 
 
-def resource_set(path, *, as_text=False):
-    child = kustomization("<< inputs.app >>", path=path)
+def resource_set(path, *, as_text=False, **spec):
+    child = kustomization("<< inputs.app >>", path=path, **spec)
     content = {"resourcesTemplate": yaml.safe_dump(child)} if as_text else {"resources": [child]}
     return [resource("fluxcd.controlplane.io/v1", "ResourceSet", "apps", inputs=[{"app": "shop"}], **content)]
 
@@ -203,6 +203,11 @@ SET_FILES = {
         ("<< inputs.app >>", "staging/web.yaml", False),
         ("./apps/<< inputs.app >>", "staging/web.yaml", False),
         ("./apps/<< inputs.app >>", "apps/README.md", False),
+        ("./apps/<< inputs.app >>", "apps/other/web.yaml", False),
+        ("./apps/<< inputs.app >>", "apps/shopping/web.yaml", False),
+        ("./apps/<< inputs.app | upper >>", "apps/other/web.yaml", True),
+        ("./apps/<< inputs.app >>/<< inputs.other >>", "apps/shop/eu/web.yaml", True),
+        ("./apps/<< inputs.app >>/<< inputs.other >>", "apps/other/eu/web.yaml", False),
         ("./<< inputs.other >>", "Makefile", False),
     ],
 )
@@ -210,6 +215,24 @@ def test_resource_set_is_doubted_if_its_path_leads_to_the_change(path, changed, 
     write_pull_request(SET_FILES | {"root/set.yaml": resource_set(path, as_text=as_text)}, {changed: LARGE})
 
     assert list(doubts("root")) == ["apps"] * is_doubted
+
+
+@pytest.mark.parametrize("as_text", [False, True])
+@pytest.mark.parametrize(
+    ("spec", "own_spec", "files"),
+    [
+        ({"components": ["../other"]}, {}, {}),
+        ({}, {"inputsFrom": [{"name": "previews"}]}, {}),
+        ({}, {}, {"apps/shop/next.yaml": [kustomization("next", path="./apps/other")]}),
+    ],
+    ids=["component", "provider", "nested"],
+)
+def test_resource_set_reaches_beyond_the_paths_of_its_inputs(spec, own_spec, files, as_text):
+    [owner] = resource_set("./apps/<< inputs.app >>", as_text=as_text, **spec)
+    owner["spec"] |= own_spec
+    write_pull_request(SET_FILES | files | {"root/set.yaml": [owner]}, {"apps/other/web.yaml": LARGE})
+
+    assert list(doubts("root")) == ["apps"]
 
 
 def test_output_of_render_has_the_doubt_too():

@@ -1,6 +1,7 @@
 import pytest
 
-from tests.support.gitops import CHART, NEEDS_HELM, OVERSIZED, RenderedChange, config_map, helm_release
+from kschedctl.gitops.programs import Programs
+from tests.support.gitops import CHART, NEEDS_HELM, OVERSIZED, RenderedChange, config_map, helm_release, resource
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 VALUES = {"values.yaml": "cpu: 200m"}
@@ -53,3 +54,40 @@ def test_chart_that_repeats_a_key_is_refused():
     change = RenderedChange(files(), files() | {"chart/templates/extra.yaml": manifest})
 
     assert (change.outcome, change.gate()["verdict"]) == ("build-failed", "no")
+
+
+ARTIFACT = {"url": "oci://registry.example/charts/api", "ref": {"tag": "1.0.0"}}
+
+
+@NEEDS_HELM
+@pytest.mark.parametrize(("cpu", "verdict"), [("200m", "yes"), (OVERSIZED, "no")])
+def test_chart_of_the_kind_oci_repository_is_rendered(cpu, verdict, monkeypatch):
+    pulls = set()
+
+    def pull(programs, *reference):
+        pulls.add(reference)
+        return next(iter(programs.trees)) / "chart"
+
+    monkeypatch.setattr(Programs, "_pull", pull)
+    chart = {"kind": "OCIRepository", "spec": ARTIFACT | {"secretRef": {"name": "registry"}}}
+
+    change = RenderedChange(files(chart=chart), files(chart=chart, values={"cpu": cpu}))
+
+    assert (change.outcome, change.gate()["verdict"]) == ("rendered", verdict)
+    assert pulls == {(ARTIFACT["url"], "", "1.0.0")}
+
+
+@pytest.mark.parametrize(
+    ("chart", "flux", "outcome"),
+    [
+        ({"kind": "OCIRepository", "spec": ARTIFACT | {"version": "*"}}, "2.x", "uncertain"),  # for the download
+        ({"kind": "OCIRepository", "spec": ARTIFACT}, "2.9.1", "invalid-spec"),
+        ({"kind": "OCIRepository", "spec": ARTIFACT | {"version": "1.0.0"}}, "2.x", "invalid-spec"),
+        ({"kind": "OCIRepository", "spec": {"ref": ARTIFACT["ref"]}}, "2.x", "invalid-spec"),
+        ({"spec": ARTIFACT}, "2.x", "invalid-spec"),
+    ],
+)
+def test_chart_has_the_fields_of_its_kind(chart, flux, outcome):
+    instance = resource("fluxcd.controlplane.io/v1", "FluxInstance", "flux", distribution={"version": flux})
+
+    assert RenderedChange({"root/all.yaml": [instance]}, files(instance, chart=chart)).outcome == outcome
