@@ -43,6 +43,10 @@ def with_diagnostic(
     doubted = "no" if has_blocker and lacks_resources else answer.simulated
     doubts = ranked_doubts(answer.caveats, doubted, lacks_resources=lacks_resources)
     notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat in doubts)]
+    # What an answer leaves out matters only if someone acts on a pass, so a failure keeps it for `-o wide`.
+    may_pass = answer.simulated in ("yes", "undecided") and not has_blocker
+    gaps = [note for note in notes if note.prominence is Prominence.WITH_RESULT and note.commands]
+    notes = [note for note in notes if note not in gaps]
     losses = [note for note in notes if note.is_loss]
     needs_action = answer.simulated != "yes" or has_blocker or subject.adds_nodes
     readings = [note for note in notes if note.prominence is Prominence.WITH_RESULT and needs_action]
@@ -74,6 +78,11 @@ def with_diagnostic(
         warnings.append(f"The pending pods fit once {subject.uncounted_nodes}.")
     if subject.autoscale_hint and not any("autoscale" in fix.kinds for fix in answer.shown_fixes[:1]):
         warnings.append(subject.autoscale_hint)
+    if may_pass:
+        warnings += (join_sentences(gap.message, gap.next_step) for gap in gaps)
+        diagnostic = replace(diagnostic, warning_commands=[command for gap in gaps for command in gap.commands])
+    else:
+        diagnostic = replace(diagnostic, details=[*diagnostic.details, *_note_rows(gaps)])
     diagnostic = replace(diagnostic, warnings=warnings, lists_all_steps=answer.lists_all_fixes)
     if overview := subject.overview:
         diagnostic = replace(diagnostic, table=overview.table, closer_look=overview.closer_look)

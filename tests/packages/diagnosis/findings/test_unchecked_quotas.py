@@ -37,3 +37,11 @@ def test_question_about_existing_pods_has_no_note(command):
 
 def test_list_of_names_has_the_command_on_stderr():
     assert EXPORT in cli.ask("explain -o name", NARROW, CART).stderr
+
+
+@pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
+@pytest.mark.parametrize("command", QUESTIONS)
+def test_every_screen_has_the_command(command, output):
+    screen = cli.ask(command, NARROW, QUESTIONS[command], "--no-fixes", "-o", output).stdout
+
+    assert EXPORT.partition(" -A")[0] in screen
