@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.findings.checks import end_losses
@@ -11,10 +12,14 @@ from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.whatif.orders import Question, attempts
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.displaced_pods import Displacement, displacements, further_displacements
 from kschedctl.whatif.scenarios.owner_deletions import find_cascades
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.unmeant_deletions import UnmeantDeletions
 from kschedctl.whatif.simulate import SimulationResult
+
+_POD_RULES: Final = (ExpectationRule.SCHEDULABLE, ExpectationRule.MAX_PENDING, ExpectationRule.NO_PREEMPTION)
 
 
 class LastGuard:
@@ -23,9 +28,10 @@ class LastGuard:
     def __init__(self, baseline: Baseline) -> None:
         self._baseline = baseline
 
-    def caveats(self, result: SimulationResult, *, meets_expectations: bool) -> list[Caveat]:
-        """Return a finding for each loss. A failed expectation already names the pods that lack a node."""
-        displaced = self._displaced(result) if meets_expectations else []
+    def caveats(self, result: SimulationResult, outcomes: Sequence[ExpectationResult]) -> list[Caveat]:
+        """Return a finding for each loss. A failed expectation about pods already names those that are lost."""
+        is_reported = any(outcome.rule in _POD_RULES and not outcome.passed for outcome in outcomes)
+        displaced = [] if is_reported else self._displaced(result)
         findings = [end_losses.displaced_pods(displaced)] if displaced else []
         findings += self._deletions(result)
         return list(map(self._caveat, findings))

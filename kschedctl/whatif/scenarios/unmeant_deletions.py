@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
@@ -17,7 +17,7 @@ from kschedctl.whatif.scenarios.erased_claims import ErasedClaim, erased_by_rele
 from kschedctl.whatif.scenarios.owner_deletions import Cascade
 from kschedctl.whatif.simulate import SimulationResult
 
-_PASSING_KINDS = ("Pod", "Job", "CronJob", "Node")
+_PASSING_KINDS: Final = ("Pod", "Job", "CronJob", "Node")
 """The workloads whose pods end by themselves, or that someone has started by hand. A Node owns static pods."""
 
 

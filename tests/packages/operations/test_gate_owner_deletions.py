@@ -38,6 +38,7 @@ CRD = m.manifest(
     spec={"group": "example.com", "names": {"kind": "Cache", "plural": "caches"}},
 )
 SETTINGS = config_map("settings", m.NAMESPACE)
+AUTOMATED = {"automated": {"prune": True}}
 FINALIZED = {"finalizers": ["resources-finalizer.argocd.argoproj.io"]}
 
 
@@ -170,13 +171,49 @@ def test_live_annotation_protects_only_from_its_own_tool(annotation, expected):
 
 @pytest.mark.parametrize(("option", "expected"), [("Prune=false", AT_STAKE), ("Delete=false", RECREATED)])
 def test_renamed_application_deletes_through_its_finalizer(option, expected):
-    owner = patched(application(syncPolicy={"syncOptions": ["CreateNamespace=true"]}), metadata=FINALIZED)
+    owner = patched(application(syncPolicy=AUTOMATED), metadata=FINALIZED)
     claim = annotated(CLAIM, {"argocd.argoproj.io/sync-options": option})
     renamed = {"root/owners.yaml": [patched(owner, metadata={"name": "store"})]}
 
     report = gate(repository(claim, WEB[0], owners=[owner]), renamed, live=cluster(claim=claim))
 
     assert outcome(report) == expected
+
+
+def argo_cd(name, policy, path="apps"):
+    return patched(application({"path": path}, syncPolicy=policy), metadata=FINALIZED | {"name": name})
+
+
+def rename(old_policy, new_policy):
+    base = repository(API[0], owners=[argo_cd("shop", old_policy)])
+    return base, {"root/owners.yaml": [argo_cd("store", new_policy)]}
+
+
+def move(old_policy, new_policy):
+    owners = [argo_cd("shop", old_policy), argo_cd("store", new_policy, "store")]
+    base = repository(API[0], owners=owners) | {"store/own.yaml": [config_map("own", "shop")]}
+    return base, {"apps/all.yaml": [SETTINGS], "store/api.yaml": [API[0]]}
+
+
+NEW_OWNERS = {
+    "rename, both by hand": (*rename({}, {}), True),
+    "rename, to one by hand": (*rename(AUTOMATED, {}), True),
+    "rename, automation disabled": (*rename(AUTOMATED, {"automated": {"enabled": False}}), True),
+    "rename, to an automated one": (*rename({}, AUTOMATED), False),
+    "move, to one by hand": (*move(AUTOMATED, {}), True),
+    "move, both automated": (*move(AUTOMATED, AUTOMATED), False),
+    "move, both by hand": (*move({}, {}), False),
+    "suspended Kustomization": (repository(API[0]), {"root/owners.yaml": [flux("store", suspend=True)]}, True),
+}
+
+
+@pytest.mark.parametrize("form", ["repository", "render", "manifests"])
+@pytest.mark.parametrize(("base", "changes", "stays_down"), NEW_OWNERS.values(), ids=NEW_OWNERS)
+def test_new_owner_adopts_only_if_it_syncs_by_itself(base, changes, stays_down, form):
+    report = gate(base, changes, form)
+
+    lost = [obj["name"] for each in report["findings"] if each["code"] == "lost-by-change" for obj in each["objects"]]
+    assert (report["verdict"], lost) == (("no", ["api"]) if stays_down else ("yes", []))
 
 
 def chart(*objects):

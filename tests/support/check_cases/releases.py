@@ -333,6 +333,25 @@ CASES["deleted-by-owner"] = {
     "CRD with its resources": (NOTHING, _pruned_definition(m.manifest("example.com/v1", "Cache", "sessions", "shop"))),
 }
 
+
+def _removed_namespace(*declared, live=LIVE):
+    """Return a gate that removes a Namespace, and whatever else the base revision declares."""
+    namespace = m.manifest("v1", "Namespace", m.NAMESPACE)
+    other = m.manifest("v1", "Namespace", "other")
+    return Case(
+        "gate --base base.json", [*NODES, namespace, other, *live], [other], base=[namespace, other, *declared]
+    )
+
+
+OPERATED = patched(
+    LIVE[0], metadata={"ownerReferences": [{"apiVersion": "example.com/v1", "kind": "Site", "name": "a"}]}
+)
+CASES["lost-by-change"] = {
+    "another team's workload": (BLOCKER, _removed_namespace()),
+    "an operator's workload": (UNKNOWN, _removed_namespace(live=[OPERATED, *LIVE[1:]])),
+    "own workload": (NOTHING, _removed_namespace(LIVE[0])),
+}
+
 RUNNING_AGENT = running(AGENT, "a1", "b1")
 CASES["replacement-refused"] = {
     "quota below use": (BLOCKER, expect(NODE_LOSS, RUNNING_AGENT, [m.quota({"requests.cpu": "500m"})])),
