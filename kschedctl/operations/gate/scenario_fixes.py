@@ -125,7 +125,7 @@ def scenario_advice(scenario: Scenario, baseline: Baseline, evaluation: Evaluati
             return outcome
         after = caveats_of_trial(scenario, CheckedRelease(changed, result, results, comparison))
         repeated = release_question(
-            changed.inputs(trial.release), expectations, trial.release, result, results, comparison
+            changed.inputs(trial.release), expectations, trial.release, result, results, comparison, guard
         )
         return replace(outcome_of_fix(after, evaluation.caveats), further_problem=repeated.problem)
 
