@@ -27,6 +27,8 @@ def fate_in_sync(resource: Object, obj: Object, *, is_emptied: bool) -> Fate:
             return Fate.KEPT
         case "Application":
             return _fate_by_sync_option("Prune", resource, obj)
+        case "ApplicationSet" if not _deletes_applications(resource):
+            return Fate.KEPT
     return Fate.DELETED
 
 
@@ -43,6 +45,8 @@ def fate_with_owner(resource: Object, obj: Object, parents: Iterable[Object]) ->
             if obj["kind"] == "CustomResourceDefinition" or not _has_finalizer(resource, parents):
                 return Fate.KEPT
             return _fate_by_sync_option("Delete", resource, obj)
+        case "ApplicationSet" if not _deletes_applications(resource) and _has_finalizer(resource, ()):
+            return Fate.KEPT  # removeOwnerReferencesOnDeleteAppSet, which only a finalizer leaves time for
     return Fate.DELETED
 
 
@@ -67,6 +71,11 @@ def _application_prunes(resource: Object, obj: Object, *, is_emptied: bool) -> b
         return not _may_own_pods(obj)
     automated = mapping_at(resource, "spec", "syncPolicy", "automated")
     return bool(automated.get("prune") and (automated.get("allowEmpty") or not is_emptied))
+
+
+def _deletes_applications(application_set: Object) -> bool:
+    """Follow `AllowDelete`. `render` doubts a policy that the controller is shown to override."""
+    return get(application_set, "spec.syncPolicy.applicationsSync") not in ("create-only", "create-update")
 
 
 def _may_own_pods(obj: Object) -> bool:

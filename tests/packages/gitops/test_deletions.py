@@ -151,6 +151,17 @@ def test_application_set_adds_the_finalizer(preserves, expected):
     assert fate_of(WEB, base, revision([named(parent, "new"), child], [child, WEB])) is if_adopted(expected)
 
 
+@pytest.mark.parametrize(("policy", "expected"), [("sync", Fate.DELETED), ("create-update", Fate.KEPT)])
+def test_policy_of_an_application_set_keeps_its_applications(policy, expected):
+    parent = application_set(applicationsSync=policy)
+    finalized = patched(parent, metadata={"finalizers": [FINALIZER]})
+    child = argo(finalizers=[])
+
+    assert fate_of(WEB, revision([parent, child], [child, WEB]), revision([parent])) is expected
+    assert fate_of(WEB, revision([finalized, child], [child, WEB]), revision()) is expected
+    assert fate_of(WEB, revision([parent, child], [child, WEB]), revision()) is Fate.DELETED
+
+
 def test_release_goes_with_its_namespace():
     namespace = resource("v1", "Namespace", "shop", "")
     owner, release = kustomization(), helm_release()
