@@ -40,6 +40,7 @@ _OPTIONS: Final = {
     "GATE_MAX_AGE": "--max-age",
     "GATE_ALLOW_CAVEATS": "--allow-caveat",
 }
+_PRINTED_PATCH: Final = re.compile(r"(?:^| )(?:-o|--output)[ =]?patch(?: |$)")
 _QUEUE_EVENTS: Final = {("GITHUB_EVENT_NAME", "merge_group"), ("CI_MERGE_REQUEST_EVENT_TYPE", "merge_train")}
 _NO_VERDICT: Final = 2
 _PAGE_SIZE: Final = 100
@@ -157,7 +158,7 @@ def gate_arguments(environment: Mapping[str, str], extra_arguments: Sequence[str
     """Return the arguments of `kschedctl gate`. An input has one value per line.
 
     Raises:
-        ValueError: An input is missing, or has an unclosed quote or an invalid boolean.
+        ValueError: An input is missing, has an unclosed quote or an invalid boolean, or would publish a patch.
     """
 
     def values(name: str) -> list[str]:
@@ -170,6 +171,9 @@ def gate_arguments(environment: Mapping[str, str], extra_arguments: Sequence[str
     only_new = environment.get("GATE_ONLY_NEW", "").strip().lower()
     if only_new not in ("", "true", "false"):
         raise ValueError("only-new (GATE_ONLY_NEW) must be true or false")
+    further_arguments = [*shlex.split(environment.get("GATE_ARGS", "")), *extra_arguments]
+    if _PRINTED_PATCH.search(" ".join(further_arguments)):
+        raise ValueError("-o patch would put the comments of edited lines in the log; use --output-file patch=FILE")
     options = dict(_OPTIONS)
     if values("GATE_RENDER") and not any(map(os.path.exists, values("GATE_BASE"))):
         del options["GATE_BASE"]  # `render` writes that directory only with --base
@@ -178,8 +182,7 @@ def gate_arguments(environment: Mapping[str, str], extra_arguments: Sequence[str
         *(["--only-new"] if only_new == "true" else []),
         *(["--max-age=none"] if "GATE_MAX_AGE" in environment and not values("GATE_MAX_AGE") else []),
         *(f"{option}={value}" for name, option in options.items() for value in values(name)),
-        *shlex.split(environment.get("GATE_ARGS", "")),
-        *extra_arguments,
+        *further_arguments,
         "--",
         *values("GATE_PATHS"),
         *(path for pattern in values("GATE_SCENARIOS") for path in sorted(glob.glob(pattern)) or [pattern]),

@@ -144,7 +144,8 @@ def _comment_body(document: ReportDocument, diagnostic: Diagnostic, max_lines: i
         unfolded.append(parts.pop(0))
     yield from unfolded
     if patch := document.patch:
-        yield _folded(safe_text(patch.title), [escape_markdown(patch.text), _fenced("diff", patch.lines)])
+        diff = [_fenced("diff", patch.lines)] if patch.lines else []
+        yield _folded(safe_text(patch.title), [escape_markdown(patch.text), *diff])
     yield from _diagnostic_folds(diagnostic, shown)
     if parts:
         yield _folded("More about this change", parts)

@@ -10,7 +10,7 @@ from kschedctl.reports.gate.edit_wording import edit_clauses
 from kschedctl.reports.gate.model import Gate
 from kschedctl.writers.formats import DisplayOptions
 
-_EDIT_CODES: Final = ("not-edited", "edit-side-effect")
+_EDIT_CODES: Final = ("not-edited", "edit-side-effect", "resize-unnamed")
 
 
 def patch_pieces(reports: Iterable[Gate], look: DisplayOptions) -> Iterator[str]:
@@ -29,6 +29,11 @@ def patch_notes(report: Gate) -> Iterator[str]:
     if file_patch is None:
         yield f"the patch is empty: {_why_empty(report)}"
         return
+    if not file_patch.diff:
+        yield "the patch is empty: a saved report lacks a diff that may hold a secret. Run the gate with -o patch"
+        return
+    if file_patch.is_private:
+        yield "apply the patch, but do not post it: a comment or other text in it may be secret"
     fix = next((fix for fix in report.fixes if fix.file_patch is file_patch), None)
     if fix is None:
         yield from _failures_with_edit(report)

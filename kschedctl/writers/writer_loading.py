@@ -101,7 +101,8 @@ def _addressing_writer(load: Callable[[], Writer[Any]], output_format: Format) -
         if isinstance(reports, ReportList):
             reports = MaskedList(reports)
         else:
-            reports = (masked(addressed(report, target_cluster(report))) for report in reports)
+            mask = partial(masked, keeps_private_diffs=output_format is Format.PATCH)
+            reports = (mask(addressed(report, target_cluster(report))) for report in reports)
         above = map(masked, above)
         if output_format.is_published:
             above = map(for_other_readers, above)

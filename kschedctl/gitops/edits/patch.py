@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from itertools import takewhile
+from itertools import chain, takewhile
 from pathlib import Path
 from textwrap import dedent
 from typing import Final, NamedTuple
 
 from kschedctl.gitops.edits.differences import Difference, differences
 from kschedctl.gitops.edits.secret_lines import SecretLines
-from kschedctl.gitops.edits.text import LineChange, line_changes, split_lines
+from kschedctl.gitops.edits.text import LineChange, bare_lines, line_changes, split_lines
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.fixes.model import FilePatch, ManifestEdit
 from kschedctl.sources.files.checkout_links import real_path
@@ -41,14 +41,24 @@ class EditedFile(NamedTuple):
 
 
 def file_patch(files: Sequence[EditedFile], secrets: SecretLines, other_readers: Sequence[str] = ()) -> FilePatch:
-    """Return the diff with the context that is known to be safe. It is empty if a changed line may hold a secret."""
+    """Return the diff with the context that is known to be safe. It is empty if a changed line may hold a secret.
+
+    Git needs the changed lines whole, so the diff is private if a report would not show them as they are.
+    """
     names = [file.name for file in files]
     if any(changes_secret(file, secrets) for file in files):
         return FilePatch(diff="", files=names, other_readers=list(other_readers))
     hunks = {file: _hunks(file, secrets) for file in files}
     diff = "".join(line for file in files for line in _diff_lines(file, hunks[file]))
     has_context = all(_is_anchored(hunk, file) for file in files for hunk in hunks[file])
-    return FilePatch(diff=diff, files=names, has_context=has_context, other_readers=list(other_readers))
+    is_private = any(
+        secrets.shown_line(line, file.old_text or "") != line
+        for file in files
+        for line in chain(*_changed_lines(file))
+    )
+    return FilePatch(
+        diff=diff, files=names, has_context=has_context, is_private=is_private, other_readers=list(other_readers)
+    )
 
 
 def patch_path(path: str) -> str | None:
@@ -67,8 +77,9 @@ def shown_edits(subject: NamedObject, file: EditedFile, secrets: SecretLines) ->
         old_indexes = range(change.first_index, change.first_index + len(change.removed))
         new_indexes = range(change.first_index + growth, change.first_index + growth + len(change.added))
         growth += len(change.added) - len(change.removed)
-        removed, added = _dedented(change)
-        if secrets.hidden_indexes(old_text, old_indexes) or secrets.hidden_indexes(file.new_text, new_indexes):
+        removed, added = ([secrets.shown_line(line, old_text) for line in lines] for lines in _dedented(change))
+        has_hidden_addition = secrets.hidden_additions(old_text, file.new_text, new_indexes)
+        if has_hidden_addition or secrets.hidden_indexes(old_text, old_indexes):
             removed, added = removed and _HIDDEN_LINES, added and _HIDDEN_LINES
         yield ManifestEdit(
             object=subject,
@@ -90,13 +101,27 @@ def _differences(file: EditedFile) -> list[Difference]:
     return differences(split_lines(file.old_text or ""), split_lines(file.new_text))
 
 
-def changes_secret(file: EditedFile, secrets: SecretLines) -> bool:
-    """Return whether a line that an edit removes or adds may hold a secret."""
+def _changed_indexes(file: EditedFile) -> tuple[list[int], list[int]]:
     changes = _differences(file)
-    removed = secrets.hidden_indexes(file.old_text or "", (index for change in changes for index in change.old))
-    return bool(
-        removed or secrets.hidden_indexes(file.new_text, (index for change in changes for index in change.new))
+    return [index for each in changes for index in each.old], [index for each in changes for index in each.new]
+
+
+def _changed_lines(file: EditedFile) -> tuple[list[str], list[str]]:
+    old, new = bare_lines(file.old_text or ""), bare_lines(file.new_text)
+    removed, added = _changed_indexes(file)
+    return [old[index] for index in removed], [new[index] for index in added]
+
+
+def changes_secret(file: EditedFile, secrets: SecretLines) -> bool:
+    """Return whether a changed line may hold a secret. So may any unknown word that only shares it with the edit."""
+    old_text = file.old_text or ""
+    removed, added = _changed_indexes(file)
+    if secrets.hidden_indexes(old_text, removed) or secrets.hidden_additions(old_text, file.new_text, added):
+        return True
+    before, after = (
+        {word for line in lines for word in secrets.unknown_words(line, old_text)} for lines in _changed_lines(file)
     )
+    return not before.isdisjoint(after)
 
 
 def _hunks(file: EditedFile, secrets: SecretLines) -> list[_Hunk]:

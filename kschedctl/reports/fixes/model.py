@@ -75,10 +75,20 @@ class ManifestEdit(ReportObject, frozen=True, kw_only=True):
 class FilePatch(ReportObject, frozen=True, kw_only=True):
     """A whole fix as edits of the user's files. The question passes with exactly these."""
 
-    diff: Annotated[str, doc("A unified diff. Empty if a line that it changes may hold a secret.")]
+    diff: Annotated[
+        str, doc("A unified diff. Empty if a line that it changes may hold a secret, or if it is private.")
+    ]
     files: Annotated[list[str], doc("The files that it changes.")]
     has_context: Annotated[bool, doc("False if it lacks the line after a change, which may hold a secret.")] = True
+    is_private: Annotated[
+        bool, doc("Whether only `-o patch` has the diff, since a changed line has a comment or other unknown text.")
+    ] = False
     other_readers: Annotated[list[str], doc("The other applications and overlays that read those files.")] = []
+
+    @property
+    def exists(self) -> bool:
+        """Whether `-o patch` prints a diff."""
+        return bool(self.diff) or self.is_private
 
     @property
     def apply_command(self) -> str:

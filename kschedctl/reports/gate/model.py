@@ -418,8 +418,8 @@ class Gate(DiagnosedReport, frozen=True, kw_only=True):
     def file_patch(self) -> FilePatch | None:
         """The patch of `--edit`, or else the first fix that can be printed as a diff."""
         if self.edit:
-            return self.edit.patch if self.edit.patch.diff else None
-        return next((fix.file_patch for fix in self.fixes if fix.file_patch and fix.file_patch.diff), None)
+            return self.edit.patch if self.edit.patch.exists else None
+        return next((fix.file_patch for fix in self.fixes if fix.file_patch and fix.file_patch.exists), None)
 
     @property
     def failed(self) -> list[ScenarioResult]:

@@ -20,10 +20,12 @@ def shown_patch(report: Gate) -> ShownPatch | None:
     if (patch := report.file_patch) is None:
         return None
     steps = _steps_of_patch(report)
-    lines = patch.diff.removesuffix("\n").split("\n")
+    lines = [] if patch.is_private else patch.diff.removesuffix("\n").split("\n")
     sentences = [as_sentence(text) for step in steps for text in (step.text, step.full_consequence) if text]
+    if patch.is_private:
+        sentences.append("The diff is not shown, because a comment or other text in it may be secret.")
     # A tab or a carriage return is escaped, so a copy of such a diff would not apply.
-    if len(lines) <= _MAX_LINES and all(safe_text(line) == line for line in lines):
+    if 0 < len(lines) <= _MAX_LINES and all(safe_text(line) == line for line in lines):
         sentences.append(f"Apply it with {patch.apply_command}.")
     else:
         sentences.append(f"Get the exact diff with -o patch, and apply it with {patch.apply_command}.")

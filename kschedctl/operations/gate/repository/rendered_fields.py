@@ -35,7 +35,8 @@ class RenderedFields:
     def secrets(self) -> SecretLines:
         """Which lines of the repository a report may repeat."""
         objects = [*self.tracer.objects.values(), *self.tracer.base_objects.values()]
-        return SecretLines(objects, public_texts(objects))
+        restorable = [revert.text for revert in self.tracer.files.reverts]
+        return SecretLines(objects, public_texts(objects), restorable_texts=restorable)
 
     def key_of(self, subject: NamedObject | None) -> WorkloadKey | None:
         """Return the key of a rendered object, whose manifest may lack the namespace."""
