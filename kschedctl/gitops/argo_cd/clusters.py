@@ -9,12 +9,13 @@ from kschedctl.gitops.checkout import Checkout
 from kschedctl.gitops.documents import Object, data_of
 from kschedctl.sources.parsing.untyped_data import mapping_at
 
+SECRET_TYPE_LABEL = "argocd.argoproj.io/secret-type"
+
 
 def cluster_secrets(checkout: Checkout) -> list[Object]:
     """Return the rendered Secrets that register a cluster."""
     secrets = checkout.objects_of_kind("Secret")
-    label = "argocd.argoproj.io/secret-type"
-    return [obj for obj in secrets if mapping_at(obj, "metadata", "labels").get(label) == "cluster"]
+    return [obj for obj in secrets if mapping_at(obj, "metadata", "labels").get(SECRET_TYPE_LABEL) == "cluster"]
 
 
 def unify_destinations(checkout: Checkout) -> None:

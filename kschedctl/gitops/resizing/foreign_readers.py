@@ -22,6 +22,7 @@ from kschedctl.gitops.documents import (
     Object,
     dump,
     get,
+    key_of,
     map_strings,
     objects_in,
     parse,
@@ -31,6 +32,7 @@ from kschedctl.gitops.documents import (
 )
 from kschedctl.gitops.repository_files import KUSTOMIZATION_FILES, input_files
 from kschedctl.gitops.resizing.environments import Environment, other_environments, values_names
+from kschedctl.gitops.resizing.unlisted_readers import UnlistedReaders, has_one_destination, unlisted_readers
 from kschedctl.sources.files.checkout_links import is_inside
 
 _DEPLOYS: Final = re.compile(
@@ -85,14 +87,33 @@ class ForeignReaders:
 
     @cached_property
     def environments_by_file(self) -> dict[str, str]:
-        """Those of `by_file` that are other values files of an app of apps."""
+        """Those of `by_file` that are other values files of an app of apps, or that a generator does not list."""
         environments = self._environments
         starts = (
             self._start(environment.name, "", _text_of(resource))
             for environment in environments
             for resource in environment.resources
         )
-        return {name: each.name for each in environments[::-1] for name in each.shared_names} | self._readers(starts)
+        shared = {name: each.name for each in environments[::-1] for name in each.shared_names}
+        return self._unlisted_by_file() | shared | self._readers(starts)
+
+    def _unlisted_by_file(self) -> dict[str, str]:
+        groups = list(unlisted_readers(self._head))
+        starts = (self._start(each.name, "", _text_of(resource)) for each in groups for resource in each.resources)
+        return {name: each.name for each in groups for name in self._inputs_of(each)} | self._readers(starts)
+
+    def _inputs_of(self, readers: UnlistedReaders) -> Iterator[str]:
+        """Yield the files that can pass an amount on through a generator's template."""
+        head = self._head
+        if application := next((each for each in head.applications.values() if each.resource == readers.owner), None):
+            yield from head.programs.names_read(application.reads, head.root)
+        kind, _, name = key_of(readers.owner)[1:]
+        for parent in head.selected_applications().values():
+            if key_of(readers.owner) in parent.keys:
+                for read in head.programs.names_read(parent.reads, head.root):
+                    text = self._text(read)
+                    if parent.releases or (kind in text and name in text):
+                        yield read
 
     @cached_property
     def _environments(self) -> list[Environment]:
@@ -100,7 +121,7 @@ class ForeignReaders:
 
     def _starts(self) -> Iterator[_Start]:
         """Yield what deploys files and is no part of this cluster's rendering."""
-        resources: list[_Start] = []
+        own: list[_Start] = []
         for name in (name for name in self._names if name not in self._read_names):
             path = PurePosixPath(name)
             if path.name in KUSTOMIZATION_FILES:
@@ -109,10 +130,14 @@ class ForeignReaders:
                 yield from [] if self._is_harmless_link(path) else [_Start(name, [name])]
             elif not self._is_template_without_chart(path):
                 documents = filter(_DEPLOYS.search, split_documents(self._text(name)))
-                resources += (self._start(name, name, each) for each in documents if not self._is_environment(each))
+                for document in (each for each in documents if not self._is_environment(each)):
+                    start = self._start(name, name, document)
+                    if self._is_what_was_rendered(start.paths) and has_one_destination(document):
+                        own.append(start)
+                    else:
+                        yield start
         # The one resource that deploys exactly what was rendered is how this cluster gets it.
-        own = [start for start in resources if self._is_what_was_rendered(start.paths)]
-        yield from (start for start in resources if [start] != own)
+        yield from own if own[1:] else ()
         for application in self._head.applications.values():
             if get(application.resource, "spec.kubeConfig"):
                 yield self._start(short_name(application.resource), "", _text_of(application.resource))
