@@ -33,6 +33,7 @@ from kschedctl.sources.parsing.provenance import ManifestDocument, SkippedObject
 if TYPE_CHECKING:
     from kschedctl.control_plane.admission.dry_run import DryRunResults
     from kschedctl.control_plane.workloads.merge.documents import Merge
+    from kschedctl.control_plane.workloads.right_sizing import ResizeRemark
     from kschedctl.sources.validation.unknown_fields import UnknownField
 
 REFERENCED_KINDS: Final = ("ServiceAccount", "ConfigMap", "Secret")
@@ -81,6 +82,7 @@ class ManifestSet(Struct, frozen=True):
         merges: How their deploy tool merges them into the live objects, if the input shows that.
         edits: The same for the manifests that have a live object's uid. Those replace it, as with `kubectl edit`.
         omissions: The renderer's notes on the parts of a change that it has left out.
+        resize_remarks: The containers that files of changes resize by position, or with outdated amounts.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -105,6 +107,7 @@ class ManifestSet(Struct, frozen=True):
     merges: Mapping[WorkloadKey, Merge] = {}
     edits: Mapping[WorkloadKey, Merge] = {}
     omissions: Sequence[SkippedObject] = ()
+    resize_remarks: tuple[ResizeRemark, ...] = ()
 
     @property
     def custom_resources(self) -> list[tuple[WorkloadKey, ManifestDocument]]:

@@ -238,12 +238,13 @@ def _change_report(change: Change, commands: list[str], definitions: Definitions
     file = None
     if target and isinstance(change, JsonPatch) and not live_patch:
         file = definitions.overriding_file(change) or definitions.file_of(target)
+    document = definitions.document(target) if target and isinstance(change, JsonPatch) else None
     return FixChange(
         object=subject,
         file=file,
         patch=list(map(dict, live_patch or definitions.as_patch(change))),
         commands=commands,
-        entry=dict(change_entry(definitions.as_sent(change))),
+        entry=dict(change_entry(definitions.as_sent(change), document)),
     )
 
 

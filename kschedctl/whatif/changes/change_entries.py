@@ -27,6 +27,7 @@ from kschedctl.whatif.changes.changes import (
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch, decode_node
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.right_size import RightSize
+from kschedctl.whatif.changes.saved_resizes import is_named, is_resize, with_targets
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
 
 
@@ -46,6 +47,8 @@ def parse_entry(kind: str, argument: Any, context: ChangeContext) -> list[Change
             case "json-patch", _:
                 if any(operation["op"] != "remove" and "value" not in operation for operation in argument["patch"]):
                     raise parsers.MalformedChangeError("add and replace need a value")
+                if any(is_named(operation) and not is_resize(operation) for operation in argument["patch"]):
+                    raise parsers.MalformedChangeError("container and before need a path to a container's resources")
                 reference = parsers.parse_reference(argument["object"], context)
                 return [
                     JsonPatch(reference, argument["patch"], context.rollout, recreate=argument.get("recreate", False))
@@ -100,11 +103,17 @@ def describe_entry(kind: str, argument: Any, context: ChangeContext) -> str:
     return describe_change(parse_entry(kind, argument, context)[0])
 
 
-def change_entry(change: Change) -> Mapping[str, Any]:
-    """Return the entry that `parse_entry` turns back into a change of a fix."""
+def change_entry(change: Change, document: Any = None) -> Mapping[str, Any]:
+    """Return the entry that `parse_entry` turns back into a change of a fix.
+
+    With the `document` that a patch was made for, its resizes name their containers and old amounts.
+    """
     match change:
         case JsonPatch(reference, operations):
-            fields = {"object": reference, "patch": [dict(operation) for operation in operations]}
+            fields = {
+                "object": reference,
+                "patch": [dict(operation) for operation in with_targets(operations, document)],
+            }
             return {"json-patch": {**fields, "recreate": True} if change.recreate else fields}
         case StrategicPatch(reference, patch):
             return {"strategic-patch": {"object": reference, "patch": patch}}

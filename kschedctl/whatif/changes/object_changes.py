@@ -15,6 +15,7 @@ from kschedctl.control_plane.apiserver.request import AdmissionRequest, Verb
 from kschedctl.control_plane.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet, names_of, with_marks_of
+from kschedctl.control_plane.workloads.right_sizing import ResizeRemark
 from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
 from kschedctl.errors import UsageError
 from kschedctl.objects.kind_names import find_kind
@@ -33,6 +34,7 @@ from kschedctl.whatif.changes.autoscaler_changes import AutoscalerChange
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.decoding import check_field_names, check_workload, decode_manifest, unknown_field_error
 from kschedctl.whatif.changes.patch_formats import Original, PatchPathError, with_json_patch, with_strategic_patch
+from kschedctl.whatif.changes.saved_resizes import is_named, is_resize, outcome_in
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object, find_object_or_none
 from kschedctl.whatif.changes.writes import write_request
 
@@ -84,7 +86,8 @@ class JsonPatch(DefinitionPatch):
 
     Attributes:
         reference: The object, by its full name.
-        operations: `add`, `replace` and `remove` operations.
+        operations: `add`, `replace` and `remove` operations. One that resizes a container may have its name in
+            `container`, and the old value in `before`.
         rollout: What happens to the running pods of a workload that is patched in the cluster.
         recreate: Delete a live object and create it again with the patch, so that immutable fields can change.
     """
@@ -97,6 +100,30 @@ class JsonPatch(DefinitionPatch):
     def edit(self, original: Original) -> PartialDocument:
         """See `DefinitionPatch.edit`."""
         return with_json_patch(original, self.operations)
+
+    def apply(self, api_state: ApiState) -> None:
+        """See `Change.apply`."""
+        patch = self
+        if self.has_saved_resize:
+            obj = find_object(api_state, self.reference)
+            loaded = api_state.loaded.find(type(obj), obj.name, object_key(obj)[0])
+            patch, remarks = self.resolved(to_document(obj), loaded and to_document(loaded))
+            api_state.resize_remarks += remarks
+        if patch.operations or not self.operations:
+            DefinitionPatch.apply(patch, api_state)
+
+    @property
+    def has_saved_resize(self) -> bool:
+        """Whether it resizes a container, and may have been written for another state of its object."""
+        return any(is_named(each) or (self.place is not None and is_resize(each)) for each in self.operations)
+
+    def resolved(self, document: Any, loaded: Any = None) -> tuple[JsonPatch, tuple[ResizeRemark, ...]]:
+        """Return the plain patch for the containers as an object has them, and what a report must say about it."""
+        outcome = outcome_in(document, self.operations, loaded)
+        key = reference_key(self.reference)
+        differences = dict.fromkeys(outcome.unnamed, "") | outcome.differences
+        remarks = tuple(ResizeRemark(key, name, text, self.place) for name, text in differences.items())
+        return dataclasses.replace(self, operations=outcome.operations).defined_at(self.place), remarks
 
 
 @dataclass(frozen=True, slots=True)
@@ -267,6 +294,9 @@ def with_patches(release: ManifestSet, changes: Iterable[Change], pod_templates:
             isinstance(change, DefinitionPatch)
             and (index := manifest_index(release.objects, change.reference)) is not None
         ):
+            if isinstance(change, JsonPatch) and change.has_saved_resize:
+                change, remarks = change.resolved(_document_at(release, index))
+                release = replace(release, resize_remarks=(*release.resize_remarks, *remarks))
             try:
                 is_merged = key_of(release.objects[index]) in {*release.merges, *release.edits}
                 release = (_with_merged_patch if is_merged else _with_patch)(release, index, change, pod_templates)
@@ -278,6 +308,12 @@ def with_patches(release: ManifestSet, changes: Iterable[Change], pod_templates:
 
                 release = with_operator_context(release, release.operator_objects, pod_templates)
     return release
+
+
+def _document_at(release: ManifestSet, index: int) -> Any:
+    documents = release.raw_input.documents if release.raw_input else ()
+    document = next((each for each in documents if index in each.object_indexes), None)
+    return document.data if document else to_document(release.objects[index])
 
 
 def _without_live_object(release: ManifestSet, deletion: Delete) -> ManifestSet:

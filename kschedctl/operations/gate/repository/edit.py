@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.diagnosis.findings.checks.edits import EDIT_SIDE_EFFECT, NOT_EDITED
+from kschedctl.diagnosis.findings.checks.saved_resizes import RESIZE_OUTDATED, unnamed_resize
 from kschedctl.diagnosis.findings.finding import Finding, Weight
 from kschedctl.errors import InputError, Place
 from kschedctl.gitops.omissions.other_clusters import LiveWorkloads, owned_workloads
@@ -19,7 +22,7 @@ from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.text.phrases import as_sentence, format_names
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.gate.repository.saved_amounts import amount_text, asked_amounts
+from kschedctl.operations.gate.repository.saved_amounts import Versions, amount_text, asked_amounts
 from kschedctl.reports.gate.model import RepositoryEdit
 from kschedctl.whatif.changes.object_changes import JsonPatch
 
@@ -54,16 +57,22 @@ def make_edit(
     if not (rendered_keys or unrendered):
         hint = "Pass the paths that deploy them, and the -n or --destination of their cluster."
         raise InputError("these paths deploy none of its workloads", place=Place(file), hint=hint)
-    # A patch counts the containers of the object that it was saved for.
     running = {workload_key(obj): obj for obj in cluster.objects if isinstance(obj, WORKLOAD_TYPES)}
+    base_objects = objects_of(pull_request.rendering.base)
     amounts: dict[Field, str | None] = {}
+    reasons: dict[Field, str] = {}
+    doubts: list[Finding] = []
     for key, rendered_key in rendered_keys.items():
-        original = to_document(running[key]) if key in running else objects[rendered_key]
-        asked = asked_amounts(rendered_key, original, patches[key])
-        changed = {field: value for field, value in asked.items() if not _has_amount(objects, field, value)}
+        live_document = to_document(running[key]) if key in running else None
+        versions = Versions(objects[rendered_key], base_objects.get(rendered_key), live_document)
+        asked = asked_amounts(rendered_key, versions, patches[key])
+        changed = {field: value for field, value in asked.amounts.items() if not _has_amount(objects, field, value)}
         amounts |= {field: None if value is None else amount_text(field, value) for field, value in changed.items()}
-    containers = list(dict.fromkeys(map(container_of, amounts)))
-    reasons = {each: _NOT_DEFINED for each in containers if each.value_in(objects) is None}
+        reasons |= asked.outdated
+        doubts += (unnamed_resize(replace(remark, workload=key), Weight.UNKNOWN) for remark in asked.unnamed)
+    outdated = set(reasons)
+    containers = list(dict.fromkeys([*reasons, *map(container_of, amounts)]))
+    reasons = {each: _NOT_DEFINED for each in containers if each.value_in(objects) is None} | reasons
     resizing = resize(
         pull_request, {each: value for each, value in amounts.items() if container_of(each) not in reasons}
     )
@@ -72,10 +81,14 @@ def make_edit(
     reasons |= resizing.reasons
     resized = {container.key for container in containers if container not in reasons}
     left = group_pairs((container.key, container) for container in containers if container in reasons)
-    findings = {key: _not_edited(key, [], "its application cannot be rendered") for key in unrendered}
+    findings = {key: _not_edited(key, [], ["its application cannot be rendered"]) for key in unrendered}
     for key, found in rendered_keys.items():
         if found in left:
-            findings[key] = _not_edited(key, left[found] if found in resized else [], reasons[left[found][0]])
+            step = RESIZE_OUTDATED.next_step if outdated.issuperset(left[found]) else ""
+            explained = dict.fromkeys([left[found][0], *filter(outdated.__contains__, left[found])])
+            findings[key] = _not_edited(
+                key, left[found] if found in resized else [], map(reasons.__getitem__, explained), step
+            )
     report = RepositoryEdit(
         file=file,
         patch=resizing.patch,
@@ -87,15 +100,17 @@ def make_edit(
         not_deployed=_named([key for key in patches if key not in rendered_keys and key not in findings]),
     )
     return MadeEdit(
-        report, [*map(findings.__getitem__, sorted(findings)), *_side_effects(resizing.side_effects, resized)]
+        report, [*map(findings.__getitem__, sorted(findings)), *doubts, *_side_effects(resizing.side_effects, resized)]
     )
 
 
-def _not_edited(key: WorkloadKey, containers: Sequence[Field], reason: str) -> Finding:
+def _not_edited(key: WorkloadKey, containers: Sequence[Field], reasons: Iterable[str], step: str = "") -> Finding:
     """`containers` are those that the patch leaves out, if it resizes others."""
     names = [_step_text(container.steps[-1]) for container in containers]
     subject = f"{'containers' if names[1:] else 'container'} {format_names(names)} of " if names else ""
-    return NOT_EDITED.finding(f"{subject}{key.in_words} cannot be edited", [key], evidence=[as_sentence(reason)])
+    return NOT_EDITED.finding(
+        f"{subject}{key.in_words} cannot be edited", [key], evidence=list(map(as_sentence, reasons)), next_step=step
+    )
 
 
 def _rendered_key(key: WorkloadKey, objects: Objects) -> WorkloadKey | None:
