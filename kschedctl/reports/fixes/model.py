@@ -141,8 +141,8 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
         Proof,
         doc(
             "`passes` if the answer is then yes, `some-orders` if only in some orders of events, `partial` if it is "
-            "still no, `one-pod` if only one pod was scheduled with it, and `assumed` if a repair is assumed to work, "
-            "or if it has a `doubt`."
+            "still no, `one-pod` if only one pod was scheduled with it, `assumed` if a repair is assumed to work or "
+            "if it has a `doubt`, and `untested` if a gate's budget has ruled out its test."
         ),
     ]
     risk: Annotated[str, doc("`safe`, `trade-off` or `disruptive`. Most of the last kind need --suggest.")]
@@ -195,7 +195,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     @property
     def is_complete(self) -> bool:
         """Whether the question passes with it."""
-        return self.proof not in ("partial", "one-pod")
+        return self.proof in ("passes", "some-orders", "assumed")
 
     @property
     def follows_proposal(self) -> bool:
