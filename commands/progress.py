@@ -174,8 +174,9 @@ class _ProgressLines(StderrObserver):
         _start_timer(stack, self._print_phase, _SECONDS_BETWEEN_LINES, counts_cpu=False)
 
     def progress(self, what: str, done: int, total: int | None) -> None:
-        """Remember the current phase."""
-        self._phase = Phase(what, done, total)
+        """Remember the current phase. Once the verdict is known, the steps of the search must not hide it."""
+        if what in VERDICT_BY_PHASE or self._phase.what not in VERDICT_BY_PHASE:
+            self._phase = Phase(what, done, total)
 
     def _print_phase(self) -> None:
         print_stderr(str(self._phase), "still working")

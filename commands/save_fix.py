@@ -29,6 +29,7 @@ _PROOF_WARNINGS = {
     "partial": "the answer is still no with the saved fix, which solves only a part of the problem",
     "one-pod": "the saved fix was verified for one pod only",
     "assumed": "the saved fix assumes that a repair works",
+    "untested": "the saved fix is untested; to test it, add --suggest",
 }
 
 

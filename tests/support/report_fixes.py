@@ -14,7 +14,7 @@ def workload_fixes(part):
 
 
 def is_complete(fix):
-    return fix["proof"] not in ("partial", "one-pod")
+    return fix["proof"] not in ("partial", "one-pod", "untested")
 
 
 def commands_of(fix):

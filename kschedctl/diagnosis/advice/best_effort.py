@@ -14,6 +14,7 @@ from functools import wraps
 from typing import ParamSpec, TypeVar
 
 from kschedctl.control_plane.workloads.limits import TooManyPodsError
+from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError
 from kschedctl.errors import EndlessError, SuggestionWarning, UnsupportedError
 
 _P = ParamSpec("_P")
@@ -28,6 +29,8 @@ def fix_errors() -> Iterator[None]:
     """
     try:
         yield
+    except OutOfBudgetError:
+        pass  # The budget has a note of its own.
     except Exception as error:
         # The exception's text is omitted because it may quote the input.
         warnings.warn(

@@ -44,13 +44,15 @@ class FixReach(IntEnum):
 
     FAILED = 0
     """The test has failed. Reports say why, and do not list the fix."""
-    ONE_POD = 1
+    UNTESTED = 1
+    """The budget has not allowed asking the question with the fix."""
+    ONE_POD = 2
     """One pod gets a node. The question was not asked again."""
-    PARTIAL = 2
+    PARTIAL = 3
     """The fix helps, but some of the pods that it was sought for stay blocked."""
-    CAUSE = 3
+    CAUSE = 4
     """The failure that the fix was sought for is gone, but the whole question is not known to pass."""
-    QUESTION = 4
+    QUESTION = 5
     """The user's command passes."""
 
 
@@ -186,6 +188,8 @@ class Fix(Struct, frozen=True):
     @property
     def proof(self) -> Proof:
         """The word with which reports say how far the fix is verified. The weakest word that applies wins."""
+        if self.reach is FixReach.UNTESTED:
+            return "untested"
         if self.reach is FixReach.ONE_POD:
             return "one-pod"
         if not self.is_complete:

@@ -150,6 +150,8 @@ class FixOutcome(Struct, frozen=True):
     """Why the changes fail, if a report should say so. Its reason is empty if they have no effect at all."""
     further_problem: Callable[[SimulationResult], str] | None = None
     """Says what else fails the main simulation in another order of events, if the command asks for more than pods."""
+    is_untested: bool = False
+    """Whether the budget has not allowed asking, so that nothing is known."""
 
     @property
     def passes(self) -> bool:
@@ -160,6 +162,7 @@ class FixOutcome(Struct, frozen=True):
 STILL_FAILS: Final = FixOutcome(is_blocked=True)
 """The failure that was worked on is gone, but the command has another."""
 NO_BETTER: Final = FixOutcome(is_blocked=True, keeps_cause=True)
+NOT_ASKED: Final = FixOutcome(is_blocked=True, is_untested=True)
 
 
 class TrialInputs(Struct, frozen=True):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import cached_property
 from typing import Final, Protocol
 
+from kschedctl.diagnosis.advice.search_budget import current_budget
 from kschedctl.errors import KschedError
 from kschedctl.gitops.failures import ProgramTimeoutError
 from kschedctl.gitops.pull_request import FileTexts, Objects, PullRequest, Trial, objects_of
@@ -13,6 +14,9 @@ from kschedctl.gitops.tracing.slots import Edits, filled
 
 _MAX_RENDERINGS: Final = 40
 """For one search of a gate, so that no input can make it run for long."""
+_CYCLES_PER_RENDERING: Final = 100
+_CYCLES_PER_OBJECT: Final = 3
+"""About how many scheduling cycles take as long. Each file adds one, since it is copied and compared."""
 
 
 class Source(Protocol):
@@ -56,7 +60,7 @@ class WorkingTree:
 
 
 class Renderings:
-    """The trials of one search, up to a limit."""
+    """The trials of one search, up to a limit. Within a gate's budget, each may raise `OutOfBudgetError`."""
 
     def __init__(self, source: Source) -> None:
         self._source = source
@@ -73,6 +77,12 @@ class Renderings:
         """Whether it makes no more."""
         return self.count >= _MAX_RENDERINGS or self._has_timed_out
 
+    @cached_property
+    def _cycles(self) -> int:
+        unedited = self._source.unedited
+        object_count = len(unedited.objects) + sum(map(len, unedited.elsewhere.values()))
+        return _CYCLES_PER_RENDERING + _CYCLES_PER_OBJECT * object_count + len(self._source.files.names)
+
     def objects(self, edits: Edits) -> Objects:
         """Return the objects with some edits. There are none if that fails, or if the limit is reached."""
         trial = self.trial(edits)
@@ -83,6 +93,7 @@ class Renderings:
         texts = filled(self._source.files, edits)
         key = frozenset(texts.items())
         if key not in self._trials and not self.is_exhausted:
+            current_budget().charge_rendering(self._cycles)
             try:
                 self._trials[key] = self._source.trial(texts)
             except KschedError as error:

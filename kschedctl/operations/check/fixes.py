@@ -167,6 +167,7 @@ def _advice_results(
         return not risk.expected and (is_newly_stuck or (risk.workload, risk.event) in events)
 
     def ask_with(changes: Sequence[Change]) -> Answer:
+        current_budget().charge_question()
         return _answer_of(filter(counts, check_with(changes, list(DisruptionKind)).risks))
 
     return AdviceTrials(risks.cluster, ManifestSet(), ask_with).run(_answer_of(own_risks))

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.best_effort import best_effort
 from kschedctl.diagnosis.advice.fix import Fix
 from kschedctl.diagnosis.advice.question import STILL_FAILS, FixOutcome
-from kschedctl.diagnosis.advice.search.proof import in_scenario, limited_by
+from kschedctl.diagnosis.advice.search.proof import in_scenario, limited_by, outcome_within_budget
 from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes, with_advice_fixes
 from kschedctl.observer import Observer
 from kschedctl.operations.gate.question import GateQuestion
@@ -68,7 +69,8 @@ def _order_fixes(results: GateRuns, question: GateQuestion) -> list[Fix]:
         if run.facts and run.fixes.for_orders and run.facts.prepared.cluster.can_ask_again:
             definitions = definitions_of(run.facts.prepared.cluster, run.facts.prepared.release)
             fix = replace(run.fixes.for_orders[0].fix, definitions=definitions)
-            return [limited_by(fix, _outcome_of_gate(fix.changes, results.runs, question))]
+            ask = partial(_outcome_of_gate, runs=results.runs, question=question)
+            return [limited_by(fix, outcome_within_budget(ask, fix.changes))]
     return []
 
 

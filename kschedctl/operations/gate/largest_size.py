@@ -6,6 +6,7 @@ The author of a pull request often cannot add nodes, but can always ask for less
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -21,7 +22,7 @@ from kschedctl.diagnosis.advice.definitions import Definitions
 from kschedctl.diagnosis.advice.fix import Fix
 from kschedctl.diagnosis.advice.needs import is_amount
 from kschedctl.diagnosis.advice.question import FixOutcome
-from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
 from kschedctl.diagnosis.advice.trials import MAX_CYCLES
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, risk_of_reduction
@@ -130,12 +131,17 @@ def largest_size_fixes(
     fixes: Sequence[Fix] = (),
 ) -> list[Fix]:
     """Rank among `fixes` an edit of the first raised field that lets the scenario pass by itself, if there is one."""
+    if current_budget().cuts_first_fix():
+        return list(fixes)
     with metered() as meter:
         search = _SizeSearch(tests, meter, len(impact.after.session.loaded_pods))
         fields = islice(_raised_fields(impact, definitions), _MAX_FIELDS)
         steps = (search.largest_step(field, definitions.release) for field in fields)
-        step = next(filter(None, steps), None)
-    current_budget().charge(meter.cycles)
+        try:
+            step = next(filter(None, steps), None)
+        except OutOfBudgetError:  # Without any other fix, the size that was next in line is worth a try.
+            step = None if fixes else search.untested_step
+        search.charge()
     if step is None:
         return list(fixes)
     rivals = [fix for fix in fixes if fix.scope == "question" and not _undoes_size(fix)]
@@ -148,16 +154,29 @@ def _undoes_size(fix: Fix) -> bool:
 
 
 class _SizeSearch:
-    """Chooses a size with the cheap tests, and verifies it in full. Larger ones are verified while that is cheap."""
+    """Chooses a size with the cheap tests, and verifies it in full. Larger ones are verified while that is cheap.
+
+    Attributes:
+        untested_step: The size that it has last set out to verify.
+    """
 
     def __init__(self, tests: SizeTests, meter: CycleMeter, pod_count: int) -> None:
         self._tests = tests
         self._meter = meter
         self._max_runs = max(_PODS_IN_ALL_RUNS // max(pod_count, 1), 2)
         self._outcomes: dict[str, FixOutcome] = {}
+        self._charged_cycles = 0
+        self.untested_step: ChangeStep | None = None
+
+    def charge(self) -> None:
+        """Charge the budget for the work since the last call."""
+        current_budget().charge(self._meter.cycles - self._charged_cycles)
+        self._charged_cycles = self._meter.cycles
 
     def ask(self, changes: Sequence[Change]) -> FixOutcome:
         if (key := repr(list(changes))) not in self._outcomes:
+            self.charge()
+            current_budget().require_question()
             cycles_before = self._meter.cycles
             self._outcomes[key] = self._tests.ask(changes)
             current_budget().allow_for_question(self._meter.cycles - cycles_before)
@@ -188,12 +207,15 @@ class _SizeSearch:
             return last - (last - index) // _PRECISION_OF_ALL_ORDERS
 
         def fails(index: int) -> bool:
+            self.untested_step = field.step(amounts[index], release, is_largest=False)
             if not self.ask(field.patches(amounts[index])).passes:
                 failed.add(index)
             return index in failed
 
         def stays_unproven(index: int) -> bool:
-            return is_ruled_out(index) or not self._can_run(_CYCLES_TO_STEP_UP) or fails(index)
+            with suppress(OutOfBudgetError):
+                return is_ruled_out(index) or not self._can_run(_CYCLES_TO_STEP_UP) or fails(index)
+            return True
 
         if not amounts or is_ruled_out(last):
             return None

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.diagnosis.advice.search_budget import current_budget
 from kschedctl.errors import KschedError
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -117,7 +118,14 @@ class GateQuestion:
         values: Sequence[ValueChange] = (),
         texts: Mapping[str, str] | None = None,
     ) -> ScenarioRun:
-        """Like `decide_with`, but an error is a result."""
+        """Like `decide_with`, but an error is a result, and the run is charged to the budget.
+
+        Raises:
+            OutOfBudgetError: The budget does not cover it.
+        """
+        current_budget().charge_question()
+        if values or texts:
+            current_budget().charge_rendering()
         try:
             return self.decide_with(scenario, changes, values, texts).run
         except KschedError as error:

@@ -209,11 +209,6 @@ class GateRuns(Struct, frozen=True):
     edit: RepositoryEdit | None = None
 
     @property
-    def budget(self) -> SearchBudget:
-        """What is left for testing the gate's fixes. It is that of the first search, since its fixes lead."""
-        return next((run.fixes.budget for run in self.runs if run.fixes.budget), SearchBudget())
-
-    @property
     def all_scenarios_pass(self) -> bool:
         """Whether nothing fails. A finding may leave that uncertain."""
         return all(run.passed for run in self.runs)

@@ -7,11 +7,13 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from kschedctl.diagnosis.advice.question import NOT_ASKED
+from kschedctl.diagnosis.advice.search.proof import limited_by
 from kschedctl.observer import Observer
 from kschedctl.operations.gate.question import GateQuestion
 from kschedctl.operations.gate.runs import ScenarioFixes
 from kschedctl.operations.gate.scenario import ScenarioDecision
-from kschedctl.operations.shared.budget import budget_for
+from kschedctl.operations.shared.budget import gate_budget_for
 from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.labeled_fixes import FixTrial, LabeledFixes, find_fixes
 from kschedctl.operations.shared.orders import search_order_fixes
@@ -30,7 +32,7 @@ def find_scenario_fixes(
         return replace(answer.search().with_found(()), for_orders=for_orders)
     has_histories = any(history.can_change != "no" for history in decision.other_histories)
     trial_with = partial(_trial_with, scenario, question, decision if has_histories else None)
-    budget = budget_for(answer.baseline.cluster)
+    budget = gate_budget_for(answer.baseline.cluster)
     labeled = find_fixes(decision.in_states, budget, trial_with, observer, has_other_histories=has_histories)
     return replace(_with_labels(labeled), for_orders=for_orders, budget=budget)
 
@@ -53,12 +55,13 @@ def _trial_with(
 def _with_labels(labeled: LabeledFixes[ScenarioFixes]) -> ScenarioFixes:
     results = labeled.found
     labels = labeled.labels
-    if not (labels.doubts or labels.untested):
+    if not (labels.doubts or labels.omitted or labels.untested):
         return results
     fixes = list(labeled.in_harder_state.found[:1]) if labeled.in_harder_state else []
     for fix in results.found:
-        if fix.key in labels.untested:
+        if fix.key in labels.omitted:
             continue
         doubt = labels.doubts.get(fix.key, "") if fix.is_complete else ""
-        fixes.append(replace(fix, doubt=doubt or fix.doubt))
+        labeled_fix = replace(fix, doubt=doubt or fix.doubt)
+        fixes.append(limited_by(labeled_fix, NOT_ASKED) if fix.key in labels.untested else labeled_fix)
     return replace(results.with_found(fixes), for_workloads=results.for_workloads.mapped(labels.applied_to))

@@ -315,9 +315,12 @@ class DiagnosedQuestion(Generic[ReportT]):
         from kschedctl.reports.fixes.build import fix_report
 
         prepared = self._prepared
-        trials = AdviceTrials(
-            prepared.cluster, prepared.release, lambda changes: Answer.of(ask_again(prepared.for_trial_of(changes)))
-        )
+
+        def ask_with(changes: Sequence[Change]) -> Answer:
+            current_budget().charge_question()
+            return Answer.of(ask_again(prepared.for_trial_of(changes)))
+
+        trials = AdviceTrials(prepared.cluster, prepared.release, ask_with)
         advice = trials.run(Answer.of(self.final_report(found)))
         if not advice.results:
             return found

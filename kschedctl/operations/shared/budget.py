@@ -18,6 +18,13 @@ def budget_for(cluster: Cluster) -> SearchBudget:
     return SearchBudget.for_cluster(len(cluster.session.loaded_pods))
 
 
+def gate_budget_for(cluster: Cluster) -> SearchBudget:
+    """Like `budget_for`, with a limit that also holds for the first fix."""
+    if cluster.options.suggest:
+        return SearchBudget.for_long_search()
+    return SearchBudget.for_gate(len(cluster.session.loaded_pods))
+
+
 def cut_notes(budget: SearchBudget) -> list[Caveat]:
     """Return the note on a search that was cut, if it was."""
     if not budget.was_cut:

@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.best_effort import fix_errors
-from kschedctl.diagnosis.advice.search_budget import SearchBudget, current_budget, searching_within
+from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, SearchBudget, current_budget, searching_within
 from kschedctl.errors import KschedError
 from kschedctl.observer import Observer
 from kschedctl.operations.shared.at_rest import HarderState
@@ -66,11 +66,13 @@ class FixTrial(Struct, frozen=True):
         severity: How close to a no the answer is in the expected state.
         doubt: What keeps the answer from being a yes, as a clause. Empty if the alternatives agree with the search.
         harder_state: The state that defeats the fix.
+        is_untested: Whether the budget has not allowed the decision.
     """
 
     severity: int
     doubt: str = ""
     harder_state: HarderState | None = None
+    is_untested: bool = False
 
     @classmethod
     def of(cls, decision: Decision[Any]) -> FixTrial:
@@ -97,21 +99,24 @@ class FixLabels(Struct, frozen=True):
         doubts: The doubt about each fix that has one.
         larger: A fix that does what the doubtful first one does, in all states.
         outranked: The key of that doubtful fix.
-        untested: The alternatives that the budget has left without a label, so that they cannot be offered.
+        omitted: The alternatives that the budget has left without a label, and that are not offered.
+        untested: The other such fixes, which are offered as untested.
     """
 
     doubts: Mapping[FixKey, str] = {}
     larger: FixReport | None = None
     outranked: FixKey | None = None
+    omitted: Collection[FixKey] = ()
     untested: Collection[FixKey] = ()
 
     def applied_to(self, fixes: Sequence[FixReport]) -> list[FixReport]:
         """Return the tested fixes with their doubts, and the larger fix before the one that it outranks."""
-        fixes = [fix for fix in fixes if fix.key not in self.untested]
-        if not (self.doubts and fixes):
+        fixes = [fix for fix in fixes if fix.key not in self.omitted]
+        if not ((self.doubts or self.untested) and fixes):
             return fixes
-        from kschedctl.diagnosis.advice.search.proof import with_doubt  # only a failure needs it
+        from kschedctl.diagnosis.advice.search.proof import as_untested, with_doubt  # only a failure needs these
 
+        fixes = [as_untested(fix) if fix.key in self.untested else fix for fix in fixes]
         labeled = [with_doubt(fix, self.doubts.get(fix.key, "")) if fix.is_complete else fix for fix in fixes]
         is_outranked = fixes[0].is_complete and fixes[0].key == self.outranked
         return [self.larger, *labeled] if self.larger and is_outranked else labeled
@@ -152,18 +157,19 @@ def find_fixes(
 def _labeled(found: FoundT, decision: Decision[FixableT], decide_with: DecideWith) -> LabeledFixes[FoundT]:
     trials: dict[FixKey, FixTrial] = {}
     confirmed: list[FixReport] = []
-    untested: set[FixKey] = set()
+    omitted: set[FixKey] = set()
     for fix in found.fixes:
         if not (fix.is_complete and fix.changes) or fix.key in trials:
             continue
         if _is_optional(fix, confirmed) and current_budget().cuts_search():
-            untested.add(fix.key)
+            omitted.add(fix.key)
             continue
         trials[fix.key] = _trial_of(fix, decide_with)
         if not (trials[fix.key].doubt or fix.doubt or fix.depends_on_order):
             confirmed.append(fix)
     doubts = {key: trial.doubt for key, trial in trials.items() if trial.doubt}
-    only_doubts = LabeledFixes(found, FixLabels(doubts, untested=untested))
+    untested = {key for key, trial in trials.items() if trial.is_untested}
+    only_doubts = LabeledFixes(found, FixLabels(doubts, omitted=omitted, untested=untested))
 
     first = found.fixes[0]
     first_trial = trials.get(first.key)
@@ -177,9 +183,9 @@ def _labeled(found: FoundT, decision: Decision[FixableT], decide_with: DecideWit
     if set(larger.kinds) != set(first.kinds) or larger.proof != first.proof or larger.key in trials:
         return only_doubts
     larger_trial = _trial_of(larger, decide_with)
-    if larger_trial.doubt or larger_trial.severity > first_trial.severity:
+    if larger_trial.is_untested or larger_trial.doubt or larger_trial.severity > first_trial.severity:
         return only_doubts
-    return LabeledFixes(found, FixLabels(doubts, larger, first.key, untested), in_harder_state)
+    return LabeledFixes(found, FixLabels(doubts, larger, first.key, omitted, untested), in_harder_state)
 
 
 def _is_optional(fix: FixReport, confirmed: Sequence[FixReport]) -> bool:
@@ -200,8 +206,10 @@ def _trial_of(fix: FixReport, decide_with: DecideWith) -> FixTrial:
     for change in fix.changes:
         for kind, argument in change.entry.items():
             changes += parse_entry(kind, argument, ChangeContext())
-    current_budget().charge_question()
     try:
+        current_budget().charge_question()
         return decide_with(changes)
+    except OutOfBudgetError:
+        return FixTrial(0, is_untested=True)
     except KschedError as error:
         return FixTrial.of_failure(Standing.of_error(error))

@@ -49,6 +49,7 @@ def step_of_fix(fix: FixReport, scope: str = "") -> NextStep:
         is_withheld=fix.destroys_data,
         approach=approach,
         edited=_edited_objects(fix),
+        untested_because="not-tried" if fix.proof == "untested" else None,
     )
 
 
@@ -90,7 +91,7 @@ def proof_label(fix: FixReport, scope: str = "") -> str:
 
     `scope` names what it was sought for, such as `pool data`. It appears only if the fix removes that cause.
     """
-    if _edits_chart(fix):
+    if _edits_chart(fix) or fix.proof == "untested":
         return step_label(None)
     is_assumed = fix.may_be_refused or _assumes_repair(fix)
     label = step_label("assumed" if is_assumed else fix.proof, _tested_part(fix, scope))
@@ -114,7 +115,9 @@ def _tested_part(fix: FixReport, scope: str) -> str:
 
 def proof_limits(fix: FixReport) -> Iterator[str]:
     """Yield what the test of a fix leaves open."""
-    if _edits_chart(fix) and fix.proof != "assumed":  # only a gate looks for a value, and marks a fix that has none
+    if fix.proof == "untested":
+        yield "This step is untested. To test it, add --suggest."
+    elif _edits_chart(fix) and fix.proof != "assumed":  # only a gate looks for a value, and marks a fix that has none
         yield "To get that step in the chart's values, use kschedctl gate."
     elif _edits_chart(fix):
         templates = format_names(sorted({edit.template or "" for step in fix.steps for edit in step.edits} - {""}))

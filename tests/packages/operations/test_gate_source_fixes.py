@@ -7,9 +7,12 @@ import pytest
 import yaml
 
 from kschedctl.diagnosis.advice.search_budget import SearchBudget
+from kschedctl.gitops.pull_request import PullRequest
+from kschedctl.gitops.tracing import source
 from tests.support import manifests as m
+from tests.support.budgets import limit_gate, spend_optional_cycles
 from tests.support.charts import DEFAULTS, RELEASE, WEB, snapshot, with_pod_fields
-from tests.support.gitops import NEEDS_HELM, NEEDS_KUSTOMIZE, deployment, git, write_pull_request
+from tests.support.gitops import NEEDS_HELM, NEEDS_KUSTOMIZE, deployment, git, kustomization, write_pull_request
 from tests.support.repository_gate import gate, verdict, write_cluster
 
 pytestmark = [pytest.mark.needs("git"), pytest.mark.usefixtures("in_tmp_path")]
@@ -68,7 +71,7 @@ def test_spent_budget_tests_only_the_first_edit(monkeypatch):
     write_cluster(deployment(cpu="1000m"))
     write_pull_request({"prod/web.yaml": [deployment(cpu="1000m")]}, {"prod/web.yaml": [deployment(cpu="4500m")]})
     whole = gate("prod -o json").report
-    monkeypatch.setattr(SearchBudget, "charge_question", lambda budget: budget.charge(10**6))
+    monkeypatch.setattr(SearchBudget, "charge_question", spend_optional_cycles)
 
     cut = gate("prod -o json").report
 
@@ -76,6 +79,54 @@ def test_spent_budget_tests_only_the_first_edit(monkeypatch):
     assert cut_patches[0] == patches[0]
     assert len(cut_patches) < len(patches)
     assert "search-cut" in [finding["code"] for finding in cut["findings"]]
+
+
+@pytest.fixture
+def renderings(monkeypatch):
+    """The trial edits that are rendered."""
+    edits = []
+    render = PullRequest._render_trial
+    monkeypatch.setattr(PullRequest, "_render_trial", lambda self, texts: edits.append(texts) or render(self, texts))
+    return edits
+
+
+def test_edit_is_untested_unless_the_budget_covers_its_renderings(renderings, monkeypatch):
+    write_cluster(deployment(cpu="1000m"))
+    write_pull_request({"prod/web.yaml": [deployment(cpu="1000m")]}, {"prod/web.yaml": [deployment(cpu="4500m")]})
+    monkeypatch.setattr(source, "_CYCLES_PER_RENDERING", 1000)
+    proofs = []
+
+    for count in range(4):
+        limit_gate(monkeypatch, 1000 * count + 900)
+        renderings.clear()
+        result = gate("prod -o json")
+        edit = next(fix for fix in result.report["fixes"] if any(change["file"] for change in fix["changes"]))
+        proofs.append(edit["proof"])
+
+        assert (result.report["verdict"], result.stderr) == ("no", "")
+        assert len(renderings) <= count
+        assert bool(edit["filePatch"]) == (edit["proof"] == "passes")
+
+    assert (proofs[0], proofs[-1]) == ("untested", "passes")
+
+
+@pytest.mark.parametrize("flag", ["", "--no-fixes"])
+def test_lines_in_a_large_repository_get_twice_the_renderings_of_the_verdict(flag, renderings, monkeypatch):
+    write_cluster()
+    names = [f"app-{number}" for number in range(8)]
+    base = {f"apps/{name}/web.yaml": [deployment(name)] for name in names}
+    base |= {f"prod/{name}.yaml": [kustomization(name, path=f"./apps/{name}")] for name in names}
+    moved = {f"prod/{name}.yaml": [kustomization(name, path=f"./aps/{name}")] for name in names}
+    write_pull_request(base, moved)
+    whole = gate(f"prod -o json {flag}").report
+    whole_count = len(renderings)
+    renderings.clear()
+    monkeypatch.setattr(source, "_CYCLES_PER_RENDERING", 10**5)
+
+    cut = gate(f"prod -o json {flag}").report
+
+    assert cut["summary"] == whole["summary"]
+    assert len(renderings) == 4 < whole_count
 
 
 @NEEDS_HELM

@@ -18,10 +18,11 @@ from msgspec.structs import replace
 from kschedctl.diagnosis.advice.best_effort import candidate_errors
 from kschedctl.diagnosis.advice.fix import FixReach
 from kschedctl.diagnosis.advice.harms import with_observed_harms
-from kschedctl.diagnosis.advice.question import FailedSimulation, Failures
+from kschedctl.diagnosis.advice.question import NOT_ASKED, FailedSimulation, Failures, FixOutcome
 from kschedctl.diagnosis.advice.search.blame import blamed_fields
 from kschedctl.diagnosis.advice.search.proof import Draft, FixQuestion, Judge
 from kschedctl.diagnosis.advice.search.ranking import is_harmless
+from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
 from kschedctl.diagnosis.advice.search_limits import SearchLimits
 from kschedctl.diagnosis.advice.sources import table
 from kschedctl.diagnosis.advice.sources.cause_steps import refused_workloads
@@ -62,7 +63,7 @@ class DraftBuilder:
 
     def proposals(self, source: StepSource, failures: Failures) -> Iterator[Steps]:
         """Yield a source's proposals if any trials are left. One that cannot be simulated ends the source."""
-        if self.trials.runs_left:
+        if self.trials.runs_left and not current_budget().cuts_first_fix():
             with candidate_errors():
                 for steps in source.propose(self.trials, failures):
                     if self._question.ruled_out.isdisjoint(step.kind for step in steps):
@@ -122,7 +123,8 @@ class DraftBuilder:
                 if self._question.pod is not None and not trials.question.is_about_one_pod:
                     # The other workloads of the command have searches of their own.
                     return Draft(self.without_unneeded(steps, initial))
-                outcome = trials.outcome(steps)
+                if (outcome := self._outcome(steps)).is_untested:
+                    return Draft(steps, FixReach.UNTESTED)
                 has_failed_order = any(simulation.unordered for simulation in simulations)
                 fails_in_some_orders = outcome.passes
                 if not outcome.passes:
@@ -139,14 +141,20 @@ class DraftBuilder:
                 break
             steps = with_nodes_joined(longer)
 
-        if fails_in_some_orders and trials.outcome(steps).passes:
+        if fails_in_some_orders and self._outcome(steps).passes:
             return Draft(steps, depends_on_order=True)
-        if simulations or trials.outcome(steps).refused:
+        if simulations or self._outcome(steps).refused:
             return self._partial(steps, initial, simulations) if may_extend else None
         if steps[-1].kind is FixKind.EDIT:
             return None  # A blocker remains, and may be the one that has made the proposal.
-        reach = FixReach.PARTIAL if trials.outcome(steps).keeps_cause else FixReach.CAUSE
+        reach = FixReach.PARTIAL if self._outcome(steps).keeps_cause else FixReach.CAUSE
         return Draft(self.without_unneeded(steps, initial), reach)
+
+    def _outcome(self, steps: Steps) -> FixOutcome:
+        try:
+            return self.trials.outcome(steps)
+        except OutOfBudgetError:
+            return NOT_ASKED
 
     def _partial(
         self, steps: Steps, initial: Sequence[FailedSimulation], last: Sequence[FailedSimulation]
@@ -157,7 +165,8 @@ class DraftBuilder:
         replica would only be pending.
         """
         trials = self.trials
-        outcome = trials.outcome(steps)
+        if (outcome := self._outcome(steps)).is_untested:
+            return None
         simulations = [simulation for simulation in (*last, *outcome.simulations) if not simulation.is_hypothetical]
         failures = trials.failures(simulations, steps)
         unscheduled_workloads = {pod.workload for pod in failures.pods}
@@ -201,8 +210,9 @@ class DraftBuilder:
         trial = trials.attempt(simulations, fewer) if trials.runs_left > RUNS_FOR_ORDERS else None
         if trial is None or trial.any_left:
             return False
-        outcome = trials.outcome(fewer)
-        if trials.outcome(steps).passes:
+        if (outcome := self._outcome(fewer)).is_untested:
+            return False
+        if self._outcome(steps).passes:
             return outcome.passes and not trials.other_orders(simulations, fewer)
         return not (outcome.simulations or outcome.refused)
 

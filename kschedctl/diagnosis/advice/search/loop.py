@@ -7,6 +7,7 @@ Once a harmless fix is known, another step counts only if it is enough by itself
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from itertools import chain
 from typing import Final
 
@@ -18,7 +19,7 @@ from kschedctl.diagnosis.advice.search.blame import with_bearings
 from kschedctl.diagnosis.advice.search.drafts import DraftBuilder
 from kschedctl.diagnosis.advice.search.proof import Draft, FixQuestion, Judge
 from kschedctl.diagnosis.advice.search.ranking import is_alternative, is_harmless, ranked
-from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
 from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.diagnosis.advice.sources import table
 from kschedctl.diagnosis.advice.sources.anti_affinity_steps import is_repelled
@@ -87,7 +88,8 @@ class _Search:
                     trials.allow(self._limits.max_scheduled_pods)
                 self._start = _reproduced_failures(self._question)
         if self._start is not None:
-            self._try_sources(self._start)
+            with suppress(OutOfBudgetError):  # The drafts so far still hold.
+                self._try_sources(self._start)
         if pod and trials and (self._harmless or self._limits.allow_disruptive):
             self._drafts += (Draft((step,)) for step in disruptive_alternatives(pod, trials))
         return self._drafts
@@ -109,6 +111,9 @@ class _Search:
             steps = tuple(step for alternatives in untried for step in alternatives[0])
             outcome = self.judge.outcome(steps)
             failing = [own for own in untried if any(step.workloads & outcome.remaining for step in own[0])]
+            if outcome.is_untested:
+                self._drafts.append(Draft(steps, FixReach.UNTESTED))
+                return
             if outcome.simulations:
                 self._drafts += filter(None, [self._builder.completed(steps, outcome.simulations)])
             elif outcome.passes:
@@ -152,6 +157,8 @@ class _Search:
                 if draft is None:
                     continue
                 self._drafts += self._builder.with_smaller_versions(draft, start)
+                if draft.reach is FixReach.UNTESTED:
+                    return  # No other could be tested either.
                 if draft.reach is FixReach.PARTIAL and source.kind is not FixKind.EDIT and not gives_way(trial.steps):
                     return  # All sources have been asked about what remains.
                 if source.kind is FixKind.REVERT and not gives_way(trial.steps):

@@ -19,8 +19,16 @@ from kschedctl.diagnosis.advice.definitions import Definitions
 from kschedctl.diagnosis.advice.fix import Bearing, Fix, FixReach
 from kschedctl.diagnosis.advice.losses import added_losses
 from kschedctl.diagnosis.advice.patch_target import PatchTarget
-from kschedctl.diagnosis.advice.question import NO_BETTER, STILL_FAILS, FailedSimulation, FixOutcome, PodToFix
+from kschedctl.diagnosis.advice.question import (
+    NO_BETTER,
+    NOT_ASKED,
+    STILL_FAILS,
+    FailedSimulation,
+    FixOutcome,
+    PodToFix,
+)
 from kschedctl.diagnosis.advice.sampled_cuts import sampled_cuts, usage_notes
+from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError
 from kschedctl.diagnosis.advice.sources.pdb_steps import PdbTrial
 from kschedctl.diagnosis.advice.trials import Trials
 from kschedctl.diagnosis.causes.nodes.taint_fixes import DRAINED_COST_FACTOR
@@ -88,7 +96,7 @@ class Judge:
         if (key := repr(changes)) not in self.outcomes:
             self.outcomes[key] = NO_BETTER  # This stands if the changes cannot be simulated.
             with candidate_errors():
-                self.outcomes[key] = self._question.ask(changes)
+                self.outcomes[key] = outcome_within_budget(self._question.ask, changes)
         return self.outcomes[key]
 
     def fix(self, draft: Draft) -> Fix:
@@ -162,10 +170,20 @@ class Judge:
         return replace(fix, depends_on_order=bool(has_race))
 
 
+def outcome_within_budget(ask: Callable[[Sequence[Change]], FixOutcome], changes: Sequence[Change]) -> FixOutcome:
+    """Ask a question with some changes, if the budget allows that."""
+    try:
+        return ask(changes)
+    except OutOfBudgetError:
+        return NOT_ASKED
+
+
 def limited_by(fix: Fix, outcome: FixOutcome) -> Fix:
     """Lower a fix's claims to what an outcome with that fix supports. No claim is ever raised."""
     reach = FixReach.QUESTION if outcome.passes else FixReach.CAUSE
-    if outcome.keeps_cause and not outcome.passes:
+    if outcome.is_untested:
+        reach = FixReach.UNTESTED
+    elif outcome.keeps_cause and not outcome.passes:
         reach = FixReach.PARTIAL if outcome.remaining else FixReach.FAILED
     return replace(
         fix,
@@ -205,13 +223,18 @@ def with_preemption_note(fix: Fix) -> Fix:
 
 
 def beside_other_failures(report: _Report, proof: Proof) -> _Report:
-    """Lower the `proof` in the report of a fix, for a list in which other items fail. `one-pod` is lower still."""
-    return report if proof == "one-pod" else replace(report, proof="partial")
+    """Lower the `proof` in the report of a fix, for a list in which other items fail. Two levels are lower still."""
+    return report if proof in ("one-pod", "untested") else replace(report, proof="partial")
 
 
 def as_assumed(report: _Report) -> _Report:
     """Set the `proof` in the report of a fix that was tested in another form than the user has to write."""
     return replace(report, proof="assumed")
+
+
+def as_untested(report: _Report) -> _Report:
+    """Set the `proof` in the report of a fix whose last test the budget has not allowed."""
+    return replace(report, proof="untested")
 
 
 def before_further_step(report: _Report, proof: Proof) -> _Report:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from enum import Enum, Flag, IntEnum, StrEnum, auto
 from typing import Final, Literal, Self
 
-Proof = Literal["passes", "some-orders", "partial", "one-pod", "assumed"]
+Proof = Literal["passes", "some-orders", "partial", "one-pod", "assumed", "untested"]
 """How far a fix is verified."""
 
 FixScope = Literal["question", "workload", "result"]
@@ -24,7 +24,7 @@ def step_label(proof: Proof | None, extent: str = "") -> str:
         proof: How far a simulation has verified the step.
         extent: What that simulation has covered, if the label must say so, such as `for pool data`.
     """
-    if proof is None:
+    if proof in (None, "untested"):
         return ""
     if proof in ("assumed", "some-orders"):
         return "partly tested"

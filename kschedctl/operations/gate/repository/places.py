@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError
 from kschedctl.errors import InputError, InputErrors, KschedError, Place, problems_of
 from kschedctl.gitops.documents import application_name, key_of, objects_in
 from kschedctl.gitops.edits.text import line_at
 from kschedctl.gitops.edits.yaml_text import documents_in
 from kschedctl.gitops.tracing.fields import Field
+from kschedctl.gitops.tracing.tracer import Origin
 from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.operations.gate.places import FinalPlaces
 from kschedctl.operations.gate.repository.rendered_fields import RenderedFields, is_rendered
@@ -74,7 +77,7 @@ class RepositoryPlaces:
         if not is_rendered(setting.file):
             return setting
         is_named = (setting.object, setting.path) in self._named
-        origin = self._fields.origin_of(self._fields.field_of(setting)) if is_named else None
+        origin = self._origin_of(self._fields.field_of(setting)) if is_named else None
         return replace(setting, file=origin.file, line=origin.line) if origin else replace(setting, line=None)
 
     def located_error(self, error: KschedError) -> KschedError:
@@ -83,7 +86,7 @@ class RepositoryPlaces:
         for problem in problems_of(error):
             place = problem.place
             _, on_line = self._at(SourcePlace.of(place)) if place and is_rendered(place.file) else (None, ())
-            if place and (origin := self._fields.origin_of(next(iter(on_line), None))):
+            if place and (origin := self._origin_of(next(iter(on_line), None))):
                 place = Place(origin.file, line=origin.line, field=place.field)
                 problem = InputError(problem.message, place=place, hint=problem.hint)
             problems.append(problem)
@@ -92,11 +95,17 @@ class RepositoryPlaces:
     def _traced(self, place: SourcePlace) -> SourcePlace | None:
         tracer = self._fields.tracer
         key, _ = self._at(place)
-        if key and (origin := tracer.origin_of_failure(application_name(tracer.objects[key]))):
-            return SourcePlace(file=self._fields.typed_path(origin.file), document=None, line=origin.line)
-        for field in self._suspects(place):
-            if origin := self._fields.origin_of(field):
-                return SourcePlace(file=origin.file, document=None, line=origin.line)
+        with suppress(OutOfBudgetError):  # A less likely suspect must not stand in for one that was not traced.
+            if key and (origin := tracer.origin_of_failure(application_name(tracer.objects[key]))):
+                return SourcePlace(file=self._fields.typed_path(origin.file), document=None, line=origin.line)
+            for field in self._suspects(place):
+                if origin := self._fields.origin_of(field):
+                    return SourcePlace(file=origin.file, document=None, line=origin.line)
+        return None
+
+    def _origin_of(self, field: Field | None) -> Origin | None:
+        with suppress(OutOfBudgetError):
+            return self._fields.origin_of(field)
         return None
 
     def _suspects(self, place: SourcePlace) -> Iterator[Field]:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.advice.search_budget import current_budget
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.operations.gate.repository.editor import AskAgain
 from kschedctl.operations.gate.repository.places import RepositoryPlaces
@@ -65,14 +66,16 @@ def _traced(
     rendered_runs: Sequence[ScenarioRun],
     ask_again: AskAgain | None,
 ) -> _RunsAndFixes:
-    places = RepositoryPlaces(fields, rendered_runs)
-    runs = [replace(run, error=places.located_error(run.error)) if run.error else run for run in runs]
+    with current_budget().tracing():
+        places = RepositoryPlaces(fields, rendered_runs)
+        runs = [replace(run, error=places.located_error(run.error)) if run.error else run for run in runs]
     if ask_again:
         with fix_errors():
             steps = RepositorySteps(fields, runs, ask_again)
             fixes = steps.for_question(fixes)
             runs = [_restated_run(run, steps, fixes if len(runs) == 1 else None) for run in runs]
-    return places.located(runs, fixes)
+    with current_budget().tracing():
+        return places.located(runs, fixes)
 
 
 def _restated_run(run: ScenarioRun, steps: RepositorySteps, gate_fixes: Sequence[FixReport] | None) -> ScenarioRun:

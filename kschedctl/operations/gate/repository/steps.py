@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.search.proof import with_doubt
-from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
 from kschedctl.gitops.edits.text import TextEdit
-from kschedctl.gitops.tracing.fields import is_same
+from kschedctl.gitops.tracing.fields import Field, is_same
 from kschedctl.gitops.tracing.slots import Edits, filled, text_edits
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.text.phrases import join_sentences
@@ -48,7 +49,10 @@ class RepositorySteps:
     def for_question(self, fixes: Sequence[FixReport]) -> list[FixReport]:
         """Like `restated`, and take back the traced edit. A mistyped value is corrected before the cluster changes."""
         restated = self._steps.for_question(list(map(self._in_own_file, fixes)))
-        if self._wants_take_back(restated) and (take_back := self._take_back()):
+        take_back = None
+        with suppress(OutOfBudgetError):
+            take_back = self._take_back() if self._wants_take_back(restated) else None
+        if take_back:
             # It follows the fixes that keep the intent of the change.
             usable = (index for index, fix in enumerate(restated) if fix.is_complete and fix.risk != "disruptive")
             position = max((index + 1 for index in list(usable)[:2]), default=0)
@@ -57,7 +61,9 @@ class RepositorySteps:
         correction = min(patches, key=self._steps.is_smaller_release, default=None)
         if correction and is_mistyped(self._fields, self._causes):
             restated = [correction, *(fix for fix in restated if fix is not correction)]
-        return [*map(self._with_cause_line, restated[:1]), *restated[1:]]
+        with suppress(OutOfBudgetError), current_budget().tracing():
+            return [*map(self._with_cause_line, restated[:1]), *restated[1:]]
+        return restated
 
     def restated(self, fixes: Sequence[FixReport]) -> list[FixReport]:
         """Return the fixes with their edits in the repository, apart from those that then fail their test."""
@@ -94,6 +100,9 @@ class RepositorySteps:
         blockers = [caveat for caveat in self._before.caveats if caveat.blocks]
         if not self._causes and are_old_refusals(self._fields, blockers):
             return None
+        specs = (Field(key, ("spec",)) for key in self._tracer.objects if key.kind not in APPLICATION_KINDS)
+        if not any(map(self._tracer.is_changed, specs)):
+            return None  # The fix would have no change to show, as after a mere rename.
         helps = list(dict.fromkeys(entry.workload for entry in self._causes))
         tried: list[dict[str, str]] = []
         for reverts in filter(None, reverts_to_try(self._fields, self._causes)):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property
 from itertools import filterfalse, islice
 from typing import Any, Final, NamedTuple
@@ -10,8 +11,8 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.diagnosis.advice.search.proof import as_assumed, with_doubt
-from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.advice.search.proof import as_assumed, as_untested, with_doubt
+from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
 from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, joined_fixes
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.errors import KschedError
@@ -34,6 +35,7 @@ from kschedctl.operations.gate.source_edits.editor import Editor, StepEdits
 from kschedctl.operations.gate.source_edits.smaller_release import ReleaseTests, smaller_releases
 from kschedctl.operations.simulate.api import SimulationQuestion
 from kschedctl.parallel import IN_PROCESS
+from kschedctl.parallel.meter import metered
 from kschedctl.reports.fixes.model import FilePatch, FixReport, FixStep, ManifestEdit
 from kschedctl.sources.parsing.line_map import path_text
 from kschedctl.whatif.changes.change_context import ChangeContext
@@ -65,7 +67,6 @@ class _Restatement:
 
     def test(self) -> GateRuns:
         if self.answers is None:
-            current_budget().charge_question()
             self.answers = self._editor.ask_again(self.parts.other_changes, self.edits)
         return self.answers
 
@@ -108,13 +109,17 @@ class SourceSteps:
 
     def has_edits(self, fix: FixReport) -> bool:
         """Return whether edits of the source reach all that a fix changes in the rendered manifests."""
-        return self._restatement(fix) is not None
+        with suppress(OutOfBudgetError):
+            return self._restatement(fix) is not None
+        return False
 
     def _all_restated(self, fixes: Sequence[FixReport]) -> list[FixReport]:
         return sorted((each for fix in fixes for each in self._restated(fix)), key=self._edits_rendering)
 
     def _with_smaller_release(self, restated: list[FixReport]) -> list[FixReport]:
         first = next((fix for fix in restated if fix.risk != "disruptive"), None)
+        if first and first.proof == "untested":
+            return restated
         is_usable = first is not None and first.is_complete and not self._edits_rendering(first)
         lacks_room = any(entry.stage in ("create", "schedule") for entry in causes_of(self.before))
         if not lacks_room or (first and is_usable and FixKind.NEW_NODE not in first.kinds):
@@ -141,7 +146,9 @@ class SourceSteps:
         objects = self._editor.release_of(blocked)
         fixes = smaller_releases(objects, blocked, self._editor.label, tests, facts.prepared.cluster.session)
         restated = (each for fix in islice(fixes, _MAX_SIZES) for each in self._restated(fix, is_required=True))
-        return next(filterfalse(self._edits_rendering, restated), None)
+        with suppress(OutOfBudgetError):
+            return next(filterfalse(self._edits_rendering, restated), None)
+        return None
 
     @property
     def _failed_run(self) -> ScenarioRun:
@@ -154,10 +161,14 @@ class SourceSteps:
         assert isinstance(question, SimulationQuestion)
         expectations = self._failed_run.scenario.expectations
         baseline = Baseline(cluster, question, expectations, release, facts.base, SILENT, IN_PROCESS, facts.only_new)
-        try:
-            return baseline.edited(changes).fails_at_once()
-        except KschedError:  # The whole gate says what that means.
-            return False
+        current_budget().require_question()
+        with metered() as meter:
+            try:
+                return baseline.edited(changes).fails_at_once()
+            except KschedError:  # The whole gate says what that means.
+                return False
+            finally:
+                current_budget().charge(meter.cycles)
 
     def _passes_as_edits(self, fix: FixReport) -> bool:
         restatement = self._restatement(fix)
@@ -166,13 +177,20 @@ class SourceSteps:
     def _passes(self, changes: Sequence[Change]) -> bool:
         return is_clear_pass(self.before, self._editor.ask_again(changes, {}))
 
-    def _restated(self, fix: FixReport, *, is_required: bool = False) -> Iterator[FixReport]:
+    def _restated(self, fix: FixReport, *, is_required: bool = False) -> list[FixReport]:
+        try:
+            return list(self._tested(fix, is_required=is_required))
+        except OutOfBudgetError:
+            restatement = self._restatements.get(fix.key)
+            return [as_untested(self._with_edits(fix, restatement, None) if restatement else fix)]
+
+    def _tested(self, fix: FixReport, *, is_required: bool) -> Iterator[FixReport]:
         if not self._edits_rendering(fix):
             yield fix
         elif (restatement := self._restatement(fix)) is None:
-            yield _as_untested(fix)
-        elif not (is_required or self._may_test(restatement)):
-            yield _as_untested(self._with_edits(fix, restatement, None))
+            yield _as_assumed(fix)
+        elif fix.proof == "untested" or not (is_required or self._may_test(restatement)):
+            yield _as_assumed(self._with_edits(fix, restatement, None))
         elif is_confirmed(fix, self.before, after := restatement.test()):
             patch = restatement.patch if fix.is_complete and after.all_scenarios_pass else None
             doubt = new_doubt(self.before, after) if fix.is_complete else ""
@@ -188,12 +206,14 @@ class SourceSteps:
     def _restatement(self, fix: FixReport) -> _Restatement | None:
         """Return None if no edit reaches one of a fix's fields."""
         if fix.key not in self._restatements:
-            self._restatements[fix.key] = None
-            if (parts := self._parts(fix)) and (edits := self.search.edits_for(parts.wanted)):
-                restatement = _Restatement(self._editor, self.before, parts, edits)
-                if self._editor.can_show(restatement.edits, parts.wanted):
-                    self._restatements[fix.key] = restatement
+            self._restatements[fix.key] = self._new_restatement(fix)
         return self._restatements[fix.key]
+
+    def _new_restatement(self, fix: FixReport) -> _Restatement | None:
+        if not ((parts := self._parts(fix)) and (edits := self.search.edits_for(parts.wanted))):
+            return None
+        restatement = _Restatement(self._editor, self.before, parts, edits)
+        return restatement if self._editor.can_show(restatement.edits, parts.wanted) else None
 
     def _parts(self, fix: FixReport) -> _Parts | None:
         """Return None if a fix does something else to a manifest than to patch the fields that it has."""
@@ -259,11 +279,13 @@ class SourceSteps:
             change = next(own, None) if edit.removed and self._editor.is_rendered(edit.file) else None
             return self._editor.located(edit, self.search.field_of(change)) if change else edit
 
-        return replace(fix, steps=[replace(step, edits=list(map(located, step.edits))) for step in fix.steps])
+        with suppress(OutOfBudgetError), current_budget().tracing():
+            return replace(fix, steps=[replace(step, edits=list(map(located, step.edits))) for step in fix.steps])
+        return fix
 
 
-def _as_untested(fix: FixReport) -> FixReport:
-    """A partial fix stays one, whatever form the user has to write it in."""
+def _as_assumed(fix: FixReport) -> FixReport:
+    """A lower proof stays as it is, whatever form the user has to write it in."""
     return as_assumed(fix) if fix.is_complete else fix
 
 

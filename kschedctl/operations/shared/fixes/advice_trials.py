@@ -55,7 +55,10 @@ class _Problem(Struct, frozen=True):
 
 
 class AdviceTrials(Struct, frozen=True):
-    """Tests the advice for one question. `ask_with` answers it with further changes, and searches for no fixes."""
+    """Tests the advice for one question.
+
+    `ask_with` answers it with further changes, charges that to the budget, and searches for no fixes.
+    """
 
     cluster: Cluster
     release: ManifestSet
@@ -85,7 +88,6 @@ class AdviceTrials(Struct, frozen=True):
         def ask(changes: Sequence[Change]) -> FixOutcome:
             proposal = next(step.proposal for step in steps if list(map(definitions.as_sent, step.changes)) == changes)
             assert proposal is not None
-            current_budget().charge_question()
             after = self.ask_with(changes)
             is_still_refused = any(
                 caveat.stage == "apply" and proposal in caveat.proposals for caveat in after.caveats
@@ -96,7 +98,7 @@ class AdviceTrials(Struct, frozen=True):
             return NO_BETTER if not outcome.keeps_cause and definitions.refuses(changes) else outcome
 
         blocked = [key_of_named(obj) for obj in problem.workloads]
-        fixes = tested_advice(steps, definitions, ask, blocked)
+        fixes = [fix for fix in tested_advice(steps, definitions, ask, blocked) if fix.proof != "untested"]
         results = [AdviceResult(problem.source, fix.proposal, fix) for fix in fixes if fix.proposal]
         return [result for result in results if result.passes] or results[:1]
 

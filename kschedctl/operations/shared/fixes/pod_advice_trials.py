@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.best_effort import candidate_errors
 from kschedctl.diagnosis.advice.question import TrialInputs
+from kschedctl.diagnosis.advice.search_budget import current_budget
 from kschedctl.diagnosis.advice.trials import trial_options
 from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads
@@ -61,6 +62,7 @@ def _is_reproduced(answer: Answer, simulated: Answer) -> bool:
 
 def _answer_with(asked: AskedPods, changes: Sequence[Change]) -> Answer:
     """Simulate the workloads with some changes. For `explain`, a pod that needs preemption does not fit."""
+    current_budget().charge_question()
     cluster = asked.cluster
     inputs = TrialInputs(cluster.session, asked.spec(cluster.records.store), asked.release)
     inputs = inputs.with_changes(changes, asked.applies, cluster.pod_templates)

@@ -75,6 +75,8 @@ _MAX_PODS_FOR_SEVERAL: Final = 2000
 _CYCLES_FOR_WORKLOADS: Final = 2000
 _CYCLES_IF_FIXED: Final = 200
 """With a complete fix for the question, those for single workloads appear only in JSON."""
+_CHECKS_PER_VERDICT: Final = 2
+"""A no is also compared with the state before the change, or with other orders of events."""
 
 
 def trial_question(
@@ -293,8 +295,15 @@ class Advice:
         self._first = first
         self._main_simulation = FailedSimulation(main)
         cluster = prepared.cluster
+
+        def find_within_budget(result: SimulationResult, inputs: TrialInputs) -> FixOutcome:
+            if result is not first:
+                current_budget().require_question()
+            return (find_failures or self._find_failures)(result, inputs)
+
+        current_budget().allow_for_verdict(len(first.tasks) + _CHECKS_PER_VERDICT * find_failures_cycles)
         question = trial_question(
-            cluster, prepared.release, options, first, main, find_failures or self._find_failures, base, counts_blocker
+            cluster, prepared.release, options, first, main, find_within_budget, base, counts_blocker
         )
         self._trials = Trials(replace(question, find_failures_cycles=find_failures_cycles), len(first.tasks), first)
         # A replay has its own order of events, and extenders would get new calls.

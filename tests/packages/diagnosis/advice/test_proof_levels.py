@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from kschedctl.diagnosis.advice.fix import Fix, FixReach, Proof
+from kschedctl.diagnosis.advice.search_budget import SearchBudget
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.reports.diagnostic.fix_steps import proof_label
@@ -92,8 +93,19 @@ def test_fix_of_check_passes_only_if_no_order_takes_a_workload_down(cpu, proof):
     assert report["fixes"][0]["proof"] == proof
 
 
+@pytest.mark.parametrize(("cycles", "proof"), [(10**6, "untested"), (10, "passes")])
+def test_fix_of_gate_is_untested_only_if_its_test_costs_too_much(cycles, proof, monkeypatch):
+    monkeypatch.setattr(SearchBudget, "require_question", lambda budget: budget._require(cycles))
+
+    report = Case("gate", [CORDONED], [web()]).run().report
+
+    step = report["summary"]["steps"][0]
+    assert report["fixes"][0]["proof"] == proof
+    assert (step["label"], step["untestedBecause"]) == (("", "not-tried") if proof == "untested" else ("tested", None))
+
+
 def test_every_proof_level_has_a_case():
-    assert set(CASES) == set(get_args(Proof))
+    assert {*CASES, "untested"} == set(get_args(Proof))
 
 
 def test_only_a_complete_fix_without_any_reservation_passes():

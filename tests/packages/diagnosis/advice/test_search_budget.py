@@ -6,6 +6,7 @@ from kschedctl.diagnosis.advice import search_budget, trials
 from kschedctl.diagnosis.advice.search_budget import SearchBudget
 from kschedctl.operations.shared.decision import Decision
 from tests.support import manifests as m
+from tests.support.budgets import limit_gate, spend_optional_cycles
 from tests.support.cases import Case
 from tests.support.check_clusters import app, nodes
 from tests.support.own_formats import VERSION, catalogue
@@ -81,7 +82,7 @@ def test_alternative_is_left_out_if_the_other_states_cost_too_much(command, monk
     case = Case(command, [*FULL, CORDONED], [m.deployment("api", 1, m.pod_spec(3000))])
     monkeypatch.setattr(Decision, "has_alternatives", True)
     whole = case.run().report
-    monkeypatch.setattr(SearchBudget, "charge_question", lambda budget: budget.charge(10**6))
+    monkeypatch.setattr(SearchBudget, "charge_question", spend_optional_cycles)
 
     cut = case.run().report
 
@@ -90,10 +91,51 @@ def test_alternative_is_left_out_if_the_other_states_cost_too_much(command, monk
     assert cut["fixes"] == whole["fixes"][:1]
 
 
-def test_first_edit_of_the_manifests_is_kept_whatever_it_costs(monkeypatch):
+def test_first_edit_of_the_manifests_is_kept_after_the_optional_work_ends(monkeypatch):
     monkeypatch.setattr(Decision, "has_alternatives", True)
-    monkeypatch.setattr(SearchBudget, "charge_question", lambda budget: budget.charge(10**6))
+    monkeypatch.setattr(SearchBudget, "charge_question", spend_optional_cycles)
 
     fixes = QUESTIONS["gate"].run().report["fixes"]
 
     assert [change["file"] for fix in fixes for change in fix["changes"]] == [None, "release.json"]
+
+
+SPREAD = [*nodes(), *app("web", "a1", "a2", "b1", "b2", cpu=1500)]
+GATES = {
+    "too large": QUESTIONS["gate"],
+    "no spare node": Case("gate --survive nodes=1 --only-new", SPREAD, [m.deployment("api", 8, m.pod_spec(1000))]),
+    "typo": Case("gate", SPREAD, [m.deployment("api", 2, m.pod_spec(100, **SELECTOR))]),
+}
+
+
+@pytest.mark.parametrize("case", GATES.values(), ids=GATES)
+def test_gate_keeps_its_verdict_and_claims_no_more_under_any_limit(case, monkeypatch):
+    whole = case.run().report
+    proven = [fix["changes"] for fix in whole["fixes"] if fix["proof"] == "passes"]
+    first_proofs = set()
+
+    for cycles in (0, 5, 10, 20, 40, 80, 160, 5000):
+        limit_gate(monkeypatch, cycles)
+        result = case.run()
+        fixes = result.report["fixes"]
+        first_proofs.update(fix["proof"] for fix in fixes[:1])
+
+        assert (result.report["verdict"], result.stderr) == (whole["verdict"], "")
+        assert all(fix["changes"] in proven for fix in fixes[:1] if fix["proof"] == "passes")
+        assert is_cut(result.report) or fixes == whole["fixes"]
+
+    assert {"untested", "passes"} <= first_proofs
+    limit_gate(monkeypatch, 0)
+    assert case.run("--suggest").report["fixes"][0]["proof"] == "passes"
+
+
+def test_limit_of_gate_grows_with_the_work_of_its_verdict():
+    budget = SearchBudget.for_gate(0)
+    budget.allow_for_question(3000)
+
+    for _ in range(10):
+        budget.charge_question()
+
+    with pytest.raises(search_budget.OutOfBudgetError):
+        budget.charge_question()
+    assert budget.was_cut
