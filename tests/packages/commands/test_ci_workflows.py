@@ -239,6 +239,13 @@ def test_only_new_is_a_boolean(value, is_set):
     assert ("--only-new" in ci.gate_arguments({"GATE_SNAPSHOT": "a", "GATE_ONLY_NEW": value})) == is_set
 
 
+@pytest.mark.parametrize("option", ["-o patch", "-opatch", "--output=patch", "--output patch"])
+def test_patch_is_written_only_to_a_file(option):
+    assert "patch=a" in ci.gate_arguments({"GATE_SNAPSHOT": "a", "GATE_ARGS": "--output-file patch=a"})
+    with pytest.raises(ValueError, match="-o patch"):
+        ci.gate_arguments({"GATE_SNAPSHOT": "a", "GATE_ARGS": option})
+
+
 def test_mistyped_boolean_is_an_error():
     with pytest.raises(ValueError, match="only-new"):
         ci.gate_arguments({"GATE_SNAPSHOT": "a", "GATE_ONLY_NEW": "ture"})

@@ -47,11 +47,12 @@ OVERRIDE = {"server": {"resources": {"requests": {"cpu": "250m", "memory": "256M
 
 
 def save(**resources_by_name):
+    """Write resizes that name their container, but not its old amounts."""
     entries = [
         {
             "json-patch": {
                 "object": f"shop/Deployment/{name}",
-                "patch": [{"op": "add", "path": RESOURCES, "value": new}],
+                "patch": [{"op": "add", "path": RESOURCES, "value": new, "container": "app"}],
             }
         }
         for name, new in resources_by_name.items()
@@ -113,7 +114,7 @@ def test_limit_that_only_the_repository_has_is_kept():
     assert data_of("apps/web.yaml") == deployment(resources=LIMITED | {"requests": {"cpu": "200m"}})
 
 
-def test_container_is_the_one_that_the_cluster_has_at_that_index():
+def test_container_is_found_by_its_name():
     changed = deployment()
     changed["spec"]["template"]["spec"]["containers"].insert(0, {"name": "proxy", "image": "proxy:1"})
 

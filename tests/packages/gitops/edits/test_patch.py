@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from kschedctl.gitops.charts.secrecy import public_texts
-from kschedctl.gitops.edits.patch import EditedFile, file_patch
+from kschedctl.gitops.edits.patch import EditedFile, file_patch, shown_edits
 from kschedctl.gitops.edits.secret_lines import SecretLines
+from kschedctl.objects.reporting.report_object import NamedObject
 from tests.support.gitops import deployment, git, helm_release, write_checkout
 
 pytestmark = [pytest.mark.needs("git"), pytest.mark.usefixtures("in_tmp_path")]
@@ -120,6 +121,72 @@ def test_changed_line_with_a_secret_leaves_no_diff():
     file = EditedFile("values.yaml", "db: {cpu: 1, password: hunter}\n", "db: {cpu: 2, password: hunter}\n")
 
     assert file_patch([file], SECRETS).diff == ""
+
+
+def shown(file, secrets=SECRETS):
+    edits = shown_edits(NamedObject(kind="Deployment", name="web"), file, secrets)
+    return [line for edit in edits for line in (*edit.removed, *edit.added)]
+
+
+@pytest.mark.parametrize(
+    "comment", ["  # velvet-otter", " # password: velvet", " # it's velvet's", " {{/* velvet */}}", "\t# velvet"]
+)
+@pytest.mark.parametrize("line", ["cpu: 100m", 'cpu: "100m"'])
+def test_comment_of_a_changed_line_is_only_in_a_private_diff(line, comment):
+    old = f"{line}{comment}\n"
+    file = EditedFile("values.yaml", old, old.replace("100m", "200m"))
+
+    assert applied(file).is_private
+    assert shown(file) == [line, line.replace("100m", "200m")]
+
+
+@pytest.mark.parametrize(
+    ("line", "has_diff"),
+    [
+        ("a: {requests: {cpu: 100m, memory: 1Gi}}", True),
+        ('{"requests":{"cpu":"100m"},"replicas":2,"enabled":true}', True),
+        ('cpu: {{ .Values.cpu | default "100m" }}', True),
+        ("cpu: ${CPU:=100m}", True),
+        ("cpu: &small 100m", True),
+        ("- {op: replace, path: /spec/template/spec/containers/0/resources/requests/cpu, value: 100m}", True),
+        ("a: {cpu: 100m, pw: velvet-otter}", False),
+        ('{"cpu":"100m","pin":4711}', False),
+        ('a: {cpu: 100m, note: "a #velvet"}', False),
+        ("a: [100m, dmVsdmV0==]", False),
+        ('cpu: {{ pick "velvet" "100m" }}', False),
+        ("flags: cpu=100m,pw=velvet", False),
+    ],
+)
+def test_other_words_of_a_changed_line_must_be_known(line, has_diff):
+    file = EditedFile("values.yaml", f"{line}\n", line.replace("100m", "200m") + "\n")
+
+    patch = file_patch([file], SECRETS)
+
+    assert (bool(patch.diff), patch.is_private, shown(file)[0] == line) == (has_diff, False, has_diff)
+
+
+@pytest.mark.parametrize(("old", "new"), [("pw: velvet\n", ""), ("", "pw: velvet\n"), ("pw: otter\n", "pw: velvet\n")])
+def test_unknown_word_that_a_take_back_removes_or_restores_is_private(old, new):
+    file = EditedFile("values.yaml", f"{old}a: 1\n", f"{new}a: 1\n")
+    secrets = SecretLines(restorable_texts=[new])
+
+    assert file_patch([file], secrets).is_private
+    assert set(shown(file, secrets)) == {"pw: ..."}
+
+
+@pytest.mark.parametrize(("restorable", "has_diff"), [("", True), ("  code: 123\n", False)])
+def test_added_line_is_safe_unless_it_is_a_copy(restorable, has_diff):
+    old = "kind: Secret\nstringData:\n"
+
+    patch = file_patch([EditedFile("a.yaml", old, f"{old}  code: 123\n")], SecretLines(restorable_texts=[restorable]))
+
+    assert (bool(patch.diff), patch.is_private) == (has_diff, False)
+
+
+def test_patch_of_a_secret_hides_only_its_own_entry():
+    text = "patches:\n- patch: |\n    a: 1\n\n    b: 2\n  target:\n    kind: Secret\n- patch: |\n    a: 1\n"
+
+    assert SECRETS.hidden_indexes(text, range(9)) == {1, 2, 3, 4, 5, 6}
 
 
 def test_scheduling_settings_are_no_secrets():
