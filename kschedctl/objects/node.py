@@ -86,6 +86,8 @@ class Node(TopLevel, frozen=True):
 
     spec: NodeSpec = NodeSpec()
     status: NodeStatus = NodeStatus()
+    kschedctl_kubectl_labels: tuple[str, ...] = ()
+    """The keys of the labels that only kubectl manages, if `managedFields` show any."""
 
     @property
     def is_down(self) -> bool:

@@ -56,6 +56,7 @@ from kschedctl.reports.summaries import caveat_of, cluster_summary, scheduler_su
 from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.simulation.background import NO_BACKGROUND, Background
 from kschedctl.simulation.handwritten import Omissions, complete_cluster
+from kschedctl.simulation.recorded.refused_pods import RecordedRefusals
 from kschedctl.simulation.session import Session, admission_inputs_for
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.parsing.provenance import ManifestDocument, SkippedObject
@@ -232,6 +233,8 @@ class Cluster(Struct, frozen=True, dict=True):
             }
         is_handwritten = is_handwritten_cluster(loaded.objects, headers)
         objects = as_object_list(loaded.objects)
+        unchanged = LoadedCluster(objects, headers)
+        refusals = RecordedRefusals(unchanged)
         cluster = cls(
             objects,
             with_platform_profiles(scheduler, platform),
@@ -243,8 +246,8 @@ class Cluster(Struct, frozen=True, dict=True):
             shown=inferred_gates,
             written=given_settings,
             left_out=loaded.skipped_directories,
-            mutator=PodMutator(objects, platform, learn=scheduler_settings.learn_mutations),
-            autoscaling=AutoscalingSettings(LoadedCluster(objects, headers)),
+            mutator=PodMutator(objects, platform, learn=scheduler_settings.learn_mutations, refusals=refusals),
+            autoscaling=AutoscalingSettings(unchanged),
             unstored=loaded.unstored,
             kubelet_version=newest_kubelet_version,
             full_objects=loaded.full_objects,

@@ -163,6 +163,13 @@ def is_pod_entry(entry_name: str) -> bool:
     return is_prefixed or entry_name in (*_POD_COUNT_ENTRIES, *_LIMIT_ENTRIES, *_UNPREFIXED_ENTRIES)
 
 
+def resource_entry(entry_name: str) -> str:
+    """Return `requests.NAME` or `limits.NAME` for a quota entry about the resources of pods, and "" for any other."""
+    if entry_name in _POD_COUNT_ENTRIES or not is_pod_entry(entry_name):
+        return ""
+    return entry_name if entry_name.startswith((_REQUESTS_PREFIX, _LIMITS_PREFIX)) else _REQUESTS_PREFIX + entry_name
+
+
 def pod_usage(entry_name: str, spec: PodSpec) -> Quantity:
     """Return a pod's usage of one quota entry, or zero if the entry is about other objects."""
     if entry_name in _POD_COUNT_ENTRIES:

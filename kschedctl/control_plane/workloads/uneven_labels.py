@@ -1,4 +1,4 @@
-"""Find the node labels that differ within a pool. Someone may have set them by hand, so a new node may lack them."""
+"""Find the node labels that someone may have set by hand, so that a new node of the pool may lack them."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.daemon_set import matches_node
 from kschedctl.objects.node import Node
+from kschedctl.objects.nodes.node_pools import pool_label
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, ZONE
@@ -24,6 +25,19 @@ def uneven_labels(nodes: Sequence[Node]) -> set[str]:
     }
     uneven_keys = (key for key in keys if len({node.metadata.labels.get(key) for node in nodes}) > 1)
     return {key for key in uneven_keys if not is_platform_label(key)}
+
+
+def kubectl_labels(nodes: Sequence[Node]) -> set[str]:
+    """Return the label keys that only kubectl manages on the newest nodes of a pool, which show its template best."""
+    newest = max((node.metadata.creation_timestamp or "" for node in nodes), default="")
+    return {
+        key
+        for node in nodes
+        if (node.metadata.creation_timestamp or "") == newest
+        for key in node.kschedctl_kubectl_labels
+        if (key, node.metadata.labels.get(key)) != pool_label(node)  # a node without it would not be in the pool
+        if key in node.metadata.labels
+    }
 
 
 def required_labels(spec: PodSpec, node: Node, keys: set[str]) -> set[str]:

@@ -30,6 +30,7 @@ class PoolMove(Struct, eq=False):
         estimates: The uncertain resources of the new nodes.
         changes_type: Whether some members have another type than the new nodes.
         assumed_labels: The label keys whose values on the new nodes are only assumed.
+        kubectl_labels: The label keys that the new nodes copy, although only kubectl has set them on the members.
         kept: The members that stay.
         added: The new nodes.
         has_started: Whether the drains have started.
@@ -43,6 +44,7 @@ class PoolMove(Struct, eq=False):
     estimates: Mapping[str, Estimate]
     changes_type: bool
     assumed_labels: frozenset[str] = frozenset()
+    kubectl_labels: frozenset[str] = frozenset()
     kept: list[Node] = []
     added: list[Node] = []
     has_started: bool = False

@@ -34,6 +34,7 @@ from kschedctl.objects.times import epoch_seconds
 from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
 from kschedctl.sources.credentials import mask_message
 from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.recorded.node_label_managers import with_kubectl_labels
 
 _T = TypeVar("_T", bound=TopLevel)
 
@@ -253,8 +254,10 @@ def custom_owner_types(objects: Iterable[TopLevel]) -> list[tuple[str, str]]:
 
 def with_managed_fields(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
     """Return an object with what its `managedFields` show: who applies it, and when its template last changed."""
+    if isinstance(obj, Node):
+        return cast("_T", with_kubectl_labels(obj, source))
     obj = with_change_time(obj, source)
-    if obj.metadata.owner_references or isinstance(obj, Pod | Node):  # they are many, and no release has them
+    if obj.metadata.owner_references or isinstance(obj, Pod):  # they are many, and no release has them
         return obj
     return _with_variable_sources(_with_ownership(obj, source), source)
 

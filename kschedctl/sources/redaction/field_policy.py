@@ -95,6 +95,7 @@ KEPT: Final = MappingProxyType(
         n.Taint: ("key", "effect", "time_added"),
         pod_volumes.EmptyDirVolume: ("medium",),
         n.PodPreemptionPolicy: ("disable_resize_preemption",),
+        n.Node: ("kschedctl_kubectl_labels",),
         n.NodeStatus: ("declared_features",),
         n.NodeSystemInfo: ("kubelet_version", "os_image"),
         p.PodSpec: ("priority_class_name", "preemption_policy", "runtime_class_name", "restart_policy"),

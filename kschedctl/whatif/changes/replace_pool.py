@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, Literal
 
+from kschedctl.control_plane.workloads.uneven_labels import kubectl_labels
 from kschedctl.errors import UsageError
 from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.simulation.nodes.node_edits import with_cordon
@@ -62,6 +63,7 @@ class ReplacePool(Change):
             raise UsageError(f"cannot shrink pool {self.pool}: it runs the control plane", hint=hint)
         move = PoolMove(self.pool, pool.members, pool_type.estimates, changes_type=len(suitable) < len(pool.members))
         move.assumed_labels = pool_type.assumed_labels
+        move.kubectl_labels = frozenset(kubectl_labels(pool.members).difference(pool_type.labels))
         for zone, size in pool.spread(count, zones, is_new_pool=not suitable).items():
             kept = pool.hardest_to_drain([node for node in suitable if zone_of(node) == zone], size)
             move.kept += kept

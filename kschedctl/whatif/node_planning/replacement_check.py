@@ -15,7 +15,7 @@ from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.workloads import Workload, WorkloadKey, workload_key
 from kschedctl.control_plane.workloads.controllers import is_static_pod
 from kschedctl.control_plane.workloads.daemon_set import matches_node
-from kschedctl.control_plane.workloads.uneven_labels import selected_label_keys
+from kschedctl.control_plane.workloads.uneven_labels import required_labels, selected_label_keys
 from kschedctl.control_plane.workloads.workload import is_scaled_to_zero, pod_template
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
@@ -276,8 +276,9 @@ class ReplacementCheck:
         """What may suffer although nothing fails."""
         if self.lost_host_data and "host-path-data" not in self._session.admission_inputs.accepted:
             return PoolProblem(f"{self.lost_host_data[0].name} loses hostPath data")
-        if self.on_assumed_labels and "upgrade-loses-labels" not in self._session.admission_inputs.accepted:
-            return PoolProblem(f"needs the label {min(self.on_assumed_labels)}")
+        labels = [*self.on_assumed_labels, *self.on_kubectl_labels]
+        if labels and "upgrade-loses-labels" not in self._session.admission_inputs.accepted:
+            return PoolProblem(f"needs the label {min(labels)}")
         return PoolProblem(f"{self.stranded_at_zero[0].name} cannot scale up") if self.stranded_at_zero else None
 
     @cached_property
@@ -295,6 +296,21 @@ class ReplacementCheck:
                 keys = move.assumed_labels & selected_label_keys(spec)
                 if keys and any(matches_node(spec, node) for node in move.added):
                     pairs |= {(key, workload) for key in keys}
+        return group_pairs(sorted(pairs))
+
+    @cached_property
+    def on_kubectl_labels(self) -> dict[str, list[WorkloadKey]]:
+        """By label key, the workloads that need a label on the new nodes which only kubectl has set on the old."""
+        api_state = self.result.api_state
+        pairs = {
+            (key, api_state.workload_of(pod))
+            for move in api_state.pool_moves
+            if move.kubectl_labels and move.added
+            for pod in move.pods
+            for node in move.members
+            if node.name == pod.spec.node_name
+            for key in required_labels(pod.spec, node, set(move.kubectl_labels & move.added[0].metadata.labels.keys()))
+        }
         return group_pairs(sorted(pairs))
 
     @cached_property

@@ -20,7 +20,7 @@ from kschedctl.control_plane.scheduler.cache.mutation.mutator import assume_plat
 from kschedctl.control_plane.scheduler.cache.mutation.pod_draft import PodDraft
 from kschedctl.control_plane.scheduler.cache.mutation.vertical_autoscaler import apply_vpa
 from kschedctl.control_plane.scheduler.cache.mutation.workload_sample import namespace_metadata
-from kschedctl.objects.core import Namespace
+from kschedctl.objects.core import LimitRange, Namespace, ResourceQuota, RuntimeClass
 from kschedctl.objects.manifest_spec import DryRunPod, dry_run_of
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
@@ -34,7 +34,7 @@ class MutatingAdmissionWebhook(AdmissionPlugin):
     """Takes the best evidence: the pod that is replaced, a dry run, or else the workload's or namespace's pods."""
 
     name = "MutatingAdmissionWebhook"
-    reads = (Namespace, VerticalPodAutoscaler)
+    reads = (Namespace, VerticalPodAutoscaler, LimitRange, ResourceQuota, RuntimeClass)
     is_webhook = True
 
     def __init__(self, state: AdmissionState) -> None:
@@ -57,6 +57,7 @@ class MutatingAdmissionWebhook(AdmissionPlugin):
                 draft = self._changes_in(dry_run).draft(pod, draft.workload)
             elif not pod.metadata.creation_timestamp:  # otherwise, it has been through the webhooks
                 mutator.run_webhooks(draft, owners, namespace_metadata(pod, objects), vpa)
+                mutator.add_refused_size(draft, owners, objects)
             if mutator.platform == UNDETECTED and draft.spec.scheduler_name not in self.inputs.scheduler_names:
                 assume_platform(draft)
         if vpa is not None:  # even after a dry run, in which its webhook skips a pod whose owner is new

@@ -19,6 +19,7 @@ from kschedctl.diagnosis.findings.checks.upgrades import (
     UPGRADE_LOSES_LABELS,
     UPGRADE_ZONES_ASSUMED,
     needs_zone,
+    only_set_by_kubectl,
 )
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, blocker_if, unknown_if
 from kschedctl.diagnosis.findings.registry import register, runs_on
@@ -196,6 +197,8 @@ def _lost_labels(move: PoolMove, settled: SettledCluster) -> Iterator[Finding]:
 
 
 def _assumed_labels(check: ReplacementCheck) -> Iterator[Finding]:
+    for key, workloads in check.on_kubectl_labels.items():
+        yield only_set_by_kubectl("the new nodes", [key], workloads)
     for key, workloads in check.on_assumed_labels.items():
         yield UPGRADE_LOSES_LABELS.finding(
             f"the new node type may have another value for the label {key}",

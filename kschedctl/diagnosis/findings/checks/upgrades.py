@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -12,7 +12,7 @@ from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.control_plane.workloads.daemon_set import matches_node
-from kschedctl.control_plane.workloads.uneven_labels import required_labels, uneven_labels
+from kschedctl.control_plane.workloads.uneven_labels import kubectl_labels, required_labels, uneven_labels
 from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.diagnosis.findings.checks.drains import waiting_replicas
 from kschedctl.diagnosis.findings.checks.failures import CONTROL_PLANE_LOST
@@ -37,6 +37,7 @@ from kschedctl.whatif.orders import can_repeat
 if TYPE_CHECKING:
     from kschedctl.objects.node import Node
     from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
+    from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
 
 UPGRADE_ASSUMED = register(
     "upgrade-assumed",
@@ -60,7 +61,7 @@ UPGRADE_LOSES_LABELS = register(
     "upgrade-loses-labels",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "Pods require a node label that differs within an upgraded pool, such as the hostname, so new nodes may lack it.",
+    "Pods require a label that new nodes may lack, because it differs within the pool or only kubectl has set it.",
     "new nodes may lack a label that pods require",
     "Before the upgrade, set the label in the node pool's settings, with one pool for each value",
     excuse=Excuse.SHARED,
@@ -177,28 +178,62 @@ def labels_set_by_hand(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     upgrade = upgraded_pools.result
     for pool in upgrade.pools:
         # Karpenter chooses the labels of each node for its pods.
-        if not pool.name or NODE_POOL in pool.nodes[0].metadata.labels:
-            continue
+        is_uniform = bool(pool.name) and NODE_POOL not in pool.nodes[0].metadata.labels
         peers = [node for node in upgrade.api_state.nodes if node_pool(node) == pool.name]
-        if not (uneven_keys := uneven_labels([*pool.nodes, *peers])):
-            continue
-        required_keys: set[str] = set()
-        workloads: set[WorkloadKey] = set()
-        for step in (step for step in upgrade.steps if step.pool is pool):
-            nodes = {node.name: node for node in step.nodes}
-            for drained in (drained for drained in step.pods if is_recreated(drained.pod)):
-                if keys := required_labels(drained.pod.spec, nodes[drained.node], uneven_keys):
-                    required_keys |= keys
-                    workloads.add(upgrade.api_state.workload_of(drained.pod))
+        uneven_keys = uneven_labels([*pool.nodes, *peers]) if is_uniform else set()
+        keys, workloads = _needed_labels(upgrade, pool, uneven_keys)
         if workloads:
             yield UPGRADE_LOSES_LABELS.finding(
-                f"the new nodes of pool {pool.name} may lack the label {listed(sorted(required_keys))}",
-                sorted(workloads),
+                f"the new nodes of pool {pool.name} may lack the label {listed(keys)}",
+                workloads,
                 evidence=[
                     "It differs between the pool's nodes, so it may have been set by hand.",
-                    f"Pods of {titles_of(sorted(workloads))} cannot run without it.",
+                    f"Pods of {titles_of(workloads)} cannot run without it.",
                 ],
             )
+        keys, workloads = _needed_labels(upgrade, pool, _kubectl_labels_of(upgrade, pool) - uneven_keys)
+        if workloads:
+            yield only_set_by_kubectl(f"the new nodes{f' of pool {pool.name}' * bool(pool.name)}", keys, workloads)
+
+
+def _kubectl_labels_of(upgrade: UpgradeSimulation, pool: UpgradePool) -> set[str]:
+    """Return the labels that end with the pool's Node objects, unless its template has them by now."""
+    if pool.strategy.in_place:
+        return set()
+    peers = [node for node in upgrade.api_state.loaded.nodes if pool.name and node_pool(node) == pool.name]
+    keys = kubectl_labels(peers or pool.nodes)
+    if karpenter_pool := upgrade.api_state.find(NodePool, pool.nodes[0].metadata.labels.get(NODE_POOL, "")):
+        template = karpenter_pool.spec.template
+        keys -= {*template.metadata.labels, *(requirement.key for requirement in template.spec.requirements)}
+    return keys
+
+
+def _needed_labels(
+    upgrade: UpgradeSimulation, pool: UpgradePool, keys: set[str]
+) -> tuple[list[str], list[WorkloadKey]]:
+    """Return those of some label keys that the pool's evicted pods require, and the workloads of these pods."""
+    required_keys: set[str] = set()
+    workloads: set[WorkloadKey] = set()
+    for step in (step for step in upgrade.steps if keys and step.pool is pool):
+        nodes = {node.name: node for node in step.nodes}
+        for drained in (drained for drained in step.pods if is_recreated(drained.pod)):
+            if own_keys := required_labels(drained.pod.spec, nodes[drained.node], keys):
+                required_keys |= own_keys
+                workloads.add(upgrade.api_state.workload_of(drained.pod))
+    return sorted(required_keys), sorted(workloads)
+
+
+def only_set_by_kubectl(new_nodes: str, keys: Sequence[str], workloads: Sequence[WorkloadKey]) -> Finding:
+    """Doubt that some new nodes get the labels that kubectl has set on the old ones."""
+    return UPGRADE_LOSES_LABELS.finding(
+        f"{new_nodes} may lack the label {listed(keys)}",
+        workloads,
+        evidence=[
+            "It was set with kubectl, and a new node gets its labels from its pool's settings.",
+            f"Pods of {titles_of(workloads)} cannot run without it.",
+        ],
+        next_step=f"First set the label {listed(keys)} in the node pool's settings",
+    )
 
 
 @runs_on(UpgradedPools)

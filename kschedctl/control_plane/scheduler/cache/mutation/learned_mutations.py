@@ -72,12 +72,12 @@ class MutationLearner:
 
     def _common_additions(self, pod: Pod, namespace: ObjectMeta) -> tuple[WorkloadSample | None, AdmissionAdditions]:
         """Return what every workload in the namespace with the same injection settings received."""
-        injection_settings = _injection_settings(pod, namespace)
-        if (cache_key := (pod.namespace, injection_settings)) not in self._common_additions_cache:
+        settings = injection_settings(pod, namespace)
+        if (cache_key := (pod.namespace, settings)) not in self._common_additions_cache:
             first_peer = None
             common_additions = AdmissionAdditions()
             for peer in self._existing_pods.samples_in(pod.namespace):
-                if peer.template is not None and _injection_settings(peer.pod, peer.namespace) == injection_settings:
+                if peer.template is not None and injection_settings(peer.pod, peer.namespace) == settings:
                     common_additions = common_additions & peer.additions if first_peer else peer.additions
                     first_peer = first_peer or peer
                     if common_additions == AdmissionAdditions():
@@ -107,7 +107,8 @@ def missing_injectors(draft: PodDraft, namespace: ObjectMeta) -> list[Injector]:
     ]
 
 
-def _injection_settings(pod: Pod, namespace: ObjectMeta) -> Hashable:
+def injection_settings(pod: Pod, namespace: ObjectMeta) -> Hashable:
+    """Return a value that is equal for pods which the known injectors treat alike."""
     return tuple(
         (injector.containers, *injector.overrides(pod, namespace).items())
         for injector in INJECTORS

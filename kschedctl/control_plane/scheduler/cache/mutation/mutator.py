@@ -9,11 +9,16 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import ExistingPodIndex, owner_chain
-from kschedctl.control_plane.scheduler.cache.mutation.learned_mutations import MutationLearner, missing_injectors
+from kschedctl.control_plane.scheduler.cache.mutation.learned_mutations import (
+    MutationLearner,
+    injection_settings,
+    missing_injectors,
+)
 from kschedctl.control_plane.scheduler.cache.mutation.pod_draft import PodDraft
+from kschedctl.control_plane.scheduler.cache.mutation.refused_sizes import Refusals, add_refused_size
 from kschedctl.control_plane.scheduler.cache.mutation.request_policy import RequestPolicy, detect_request_policy
 from kschedctl.control_plane.scheduler.cache.mutation.vertical_autoscaler import recommendations, vpas_by_target
-from kschedctl.control_plane.scheduler.cache.mutation.workload_sample import uses_default_scheduler
+from kschedctl.control_plane.scheduler.cache.mutation.workload_sample import namespace_metadata, uses_default_scheduler
 from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.meta import ObjectMeta, TopLevel
@@ -38,13 +43,17 @@ class PodMutator:
     Args:
         objects: The cluster as loaded.
         platform: Its platform.
-        learn: Whether to use existing pods and VPA recommendations.
+        learn: Whether to use existing pods, refused ones and VPA recommendations.
+        refusals: The pods that admission has refused.
     """
 
-    def __init__(self, objects: Sequence[TopLevel], platform: Platform, *, learn: bool = True) -> None:
+    def __init__(
+        self, objects: Sequence[TopLevel], platform: Platform, *, learn: bool = True, refusals: Refusals | None = None
+    ) -> None:
         self.platform = platform
         self._learns_mutations = learn
         self._objects = objects
+        self._refusals = refusals
         self._existing_pods = ExistingPodIndex(objects, platform)
         self._mutation_learner = MutationLearner(self._existing_pods)
         self._cached_vpas: tuple[ObjectStore | None, _VpasByTarget] = None, {}
@@ -97,6 +106,16 @@ class PodMutator:
             draft.warn(f"{injector.name} injects {injector.containers[0]}, which is not counted because {reason}")
         if self._request_policy is not None:
             self._request_policy.check(draft, self._existing_pods.sample_for(owners))
+
+    def add_refused_size(self, draft: PodDraft, owners: Sequence[WorkloadKey], store: ObjectStore) -> None:
+        """Give a new pod what a refused one got, unless that came from a VPA or from other injection settings."""
+        refused = self._refusals.refused_pod(owners) if self._refusals and self._learns_mutations else None
+        if refused is None or _find_vpa(owners, self._loaded_vpas) or not draft.spec.containers:
+            return
+        loaded = self.loaded_objects
+        old_settings = injection_settings(refused.pod, namespace_metadata(refused.pod, loaded))
+        if old_settings == injection_settings(draft.pod, namespace_metadata(draft.pod, store)):
+            add_refused_size(draft, refused, loaded, store)
 
     @cached_property
     def _request_policy(self) -> RequestPolicy | None:

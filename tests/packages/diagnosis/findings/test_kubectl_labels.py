@@ -1,0 +1,72 @@
+"""A label that only kubectl manages may be lost with its node, and a snapshot keeps that fact."""
+
+import pytest
+
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.cases import patched
+from tests.support.input_files import write_list
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+POOL = "cloud.google.com/gke-nodepool"
+REGISTERED = [m.HOSTNAME, m.ZONE, POOL]
+BY_HAND = {"kubelet": REGISTERED, "kubectl-label": ["tier"]}
+BY_KUBELET = {"kubelet": [*REGISTERED, "tier"]}
+UPGRADE = "drain main --replace"
+
+
+def node(name, keys_by_manager, age=600):
+    entries = [
+        {"manager": manager, "fieldsV1": {"f:metadata": {"f:labels": {f"f:{key}": {} for key in keys}}}}
+        for manager, keys in keys_by_manager.items()
+    ]
+    return patched(s.node(name, age), metadata={"labels": {POOL: "main", "tier": "fast"}, "managedFields": entries})
+
+
+def cluster(managers=BY_HAND, *others, selector=(("tier", "fast"),)):
+    search, replica_set = s.deployment("search", 1, m.pod_spec(500, nodeSelector=dict(selector)))
+    return [node("a1", managers), node("a2", managers), *others, search, replica_set, s.pod("search-1", replica_set)]
+
+
+def is_doubted(command, objects, **files):
+    report = cli.ask_json(f"{command} --no-fixes", objects, exit_codes=cli.ANY_VERDICT, **files).report
+    return ("upgrade-loses-labels", "unknown") in {(each["code"], each["weight"]) for each in report["findings"]}
+
+
+CLUSTERS = {
+    "kubectl label": (cluster(), True),
+    "kubectl edit": (cluster({"kubelet": REGISTERED, "kubectl-edit": ["tier"]}), True),
+    "older node had it from the kubelet": (cluster(BY_HAND, node("a3", BY_KUBELET, 900)), True),
+    "newer node has it from the kubelet": (cluster(BY_HAND, node("a3", BY_KUBELET, 60)), False),
+    "kubelet": (cluster(BY_KUBELET), False),
+    "shared with a controller": (cluster(BY_HAND | {"labeler": ["tier"]}), False),
+    "kubectl has created the node": (cluster({"kubectl-create": [*REGISTERED, "tier"]}), False),
+    "no managers": (cluster({}), False),
+    "no pod needs it": (cluster(selector=()), False),
+}
+
+
+@pytest.mark.parametrize("name", CLUSTERS)
+def test_upgrade_doubts_only_a_needed_label_that_was_set_by_hand(name):
+    objects, expected = CLUSTERS[name]
+
+    assert is_doubted(UPGRADE, objects) == expected
+
+
+@pytest.mark.parametrize(("managers", "expected"), [(BY_HAND, True), (BY_KUBELET, False)])
+def test_replacement_doubts_it_too(managers, expected):
+    larger = patched(m.node("larger", cpu=8000), metadata={"labels": {"node.kubernetes.io/instance-type": "larger"}})
+    objects = cluster(managers, patched(larger, metadata={"labels": {POOL: "other"}}))
+
+    assert is_doubted("simulate --replace-pool main=larger:2", objects) == expected
+
+
+@pytest.mark.parametrize("flags", [(), ("--redact", "names")])
+def test_snapshot_keeps_who_manages_the_label(flags):
+    cli.run("snapshot", "convert", write_list("export.json", cluster()), "-o", "snapshot.json", *flags)
+
+    report = cli.run("drain", "*", "--replace", "-c", "snapshot.json", "--no-fixes", "-o", "json").report
+
+    assert "upgrade-loses-labels" in {finding["code"] for finding in report["findings"]}
