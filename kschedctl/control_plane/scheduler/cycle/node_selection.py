@@ -324,7 +324,8 @@ class _Cycle(Struct, frozen=True):
                 return PreemptionResult(eligible=False, message=skip_message)
             limits = self.policy.candidate_limits(framework, pod)
             preempt = partial(self.policy.preempt, candidate_limits=limits, extenders=self.policy.extenders)
-            return preempt(framework, pre_filter_phase, pod, cluster, status_codes, nominated_node)
+            result = preempt(framework, pre_filter_phase, pod, cluster, status_codes, nominated_node)
+            return self.policy.nominate(pod, result)
 
         return run_post_filter_plugins(framework, pre_filter_phase, pod, cluster, try_preemption)
 

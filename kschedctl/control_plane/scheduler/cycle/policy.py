@@ -8,6 +8,7 @@ from enum import StrEnum
 from functools import partial
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cache.arrays import Ints
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
@@ -28,7 +29,7 @@ class RandomPurpose(StrEnum):
     """The purpose of a random draw."""
 
     NODE = "node"
-    """The choice among nodes tied for the highest total score."""
+    """The choice among nodes tied for the highest total score, or for a preemption."""
     OFFSET = "offset"
     """The offset at which the search for preemption candidates starts."""
 
@@ -107,6 +108,14 @@ class SchedulingPolicy(Struct, frozen=True):
         nodes = frozenset[str]().union(*(each.nodes for each in own or preferences))
         is_preferred = [(node_names[row] in nodes) == bool(own) for row in feasible_rows[tied_positions].tolist()]
         return tied_positions[is_preferred] if any(is_preferred) else tied_positions
+
+    def nominate(self, pod: PodRecord, result: PreemptionResult) -> PreemptionResult:
+        """Choose among the nodes that are tied for a preemption. In kube-scheduler, the order of a map decides."""
+        if self.options.tie_break is not TieBreak.RANDOM or len(result.best_rows) < 2:
+            return result
+        return replace(
+            result, nominated=seeded_rng(self.options.seed, RandomPurpose.NODE, pod).choice(result.best_rows)
+        )
 
     def candidate_limits(self, framework: Framework, pod: PodRecord) -> CandidateLimits | None:
         """Return kube-scheduler's limits on preemption candidates, or None to try every node."""

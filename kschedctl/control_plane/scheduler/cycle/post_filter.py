@@ -86,7 +86,7 @@ def run_post_filter_plugins(
 def _preemption_success_message(
     framework: Framework, pod: PodRecord, result: PreemptionResult, cluster: ClusterState
 ) -> str:
-    """Return the event text for a successful preemption. Of several tied nodes, it names the first."""
+    """Return the event text for a successful preemption."""
     if not framework.version.facts.preemption_is_told or result.nominated is None:
         return ""
     node = cluster.nodes.names[result.nominated]

@@ -182,7 +182,7 @@ class PreemptionResult(Struct, frozen=True):
         failed: The status of each potential node that is not a candidate.
         eliminated_by: The criterion that eliminated each losing candidate, by row.
         best_rows: The rows tied for best. kube-scheduler picks one at random.
-        nominated: The first chosen row by name, or None if there is no candidate.
+        nominated: One of those: the first by name, unless ties are random. None if there is no candidate.
         message: The PostFilter message without its prefix. Empty if a node was chosen.
         error: Whether `message` is an error.
         keeps_nomination: Whether the pod keeps its previous nomination even though nodes were tried.
