@@ -31,7 +31,7 @@ from kschedctl.control_plane.workloads.workload import (
 )
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import Deployment, Job
-from kschedctl.objects.core import PriorityClass
+from kschedctl.objects.core import Namespace, PriorityClass
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.nodes.node_selection import select_nodes
@@ -39,6 +39,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
+from kschedctl.simulation.controllers.release import prune
 from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.nodes.agents.new_nodes import drop_missing_hardware
@@ -407,7 +408,7 @@ class Prioritize(Change):
 
 @dataclass(frozen=True, slots=True)
 class Delete(Change):
-    """Delete an object. What it owns is deleted with it, and a node's pods are evicted.
+    """Delete an object. What it owns or contains is deleted with it, and a node's pods are evicted.
 
     If the manifests have the object, it is deleted first and then created again, unless `after_manifests` is set.
     """
@@ -425,6 +426,8 @@ class Delete(Change):
         match target_object:
             case Node():
                 remove_nodes(api_state, [target_object])
+            case Namespace():
+                prune(api_state, [target_object])
             case Pod() if is_static_pod(target_object):
                 api_state.notes.append(
                     f"static pod {target_object.full_name} keeps running; only its kubelet can remove it"
