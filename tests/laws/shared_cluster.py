@@ -10,6 +10,7 @@ from random import Random
 from tests.support import manifests as m
 from tests.support.cases import annotated, labeled, patched
 from tests.support.check_clusters import running
+from tests.support.crowded_clusters import csi_node
 
 NODE_CPU = 4000
 POOLS = {"general-1": "general", "general-2": "general", "fast-1": "fast", "side-1": "side"}
@@ -66,6 +67,7 @@ class SharedCluster:
         self.base = [m.manifest("v1", "Namespace", name) for name in NAMESPACES]
         self.live = [*self.base, m.storage_class(), m.pdb("nothing", maxUnavailable=1), *map(_node, POOLS)]
         self.live += [m.priority_class(name, value) for name, value in PRIORITIES.items()]
+        self.live += [csi_node(name, 20) for name in POOLS]
         self._add_own_workloads()
         self._add_bystanders()
         self._add_pending_pods()

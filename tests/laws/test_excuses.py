@@ -32,7 +32,9 @@ def draw(trial):
 def changed_manifests(cluster, request):
     """Return the options that give a change without a base revision."""
     edited = [obj for obj in request.head if obj not in cluster.base] or cluster.base[:1]
-    removed = ("/".join(filter(None, (space, kind, name))) for kind, space, name in map(key_of, request.removed))
+    namespaces = [obj for obj in request.removed if obj["kind"] == "Namespace"]  # one takes the others along
+    keys = map(key_of, namespaces or request.removed)
+    removed = ("/".join(filter(None, (namespace, kind, name))) for kind, namespace, name in keys)
     return " ".join([f"-f {write_objects('edited.json', edited)}", *(f"--delete {name}" for name in removed)])
 
 
