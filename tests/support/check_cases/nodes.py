@@ -360,6 +360,10 @@ CASES["quotas-absent"] = {
         simulate([web(image="example.com/app:2")], [*app("web", "a1"), m.quota({"pods": "9"})], nodes=EXPORTED),
     ),
 }
+CASES["quotas-not-checked"] = {
+    "manifest": (NOTE, explain([WEB], nodes=EXPORTED)),
+    "exported quota": (NOTHING, explain([WEB], [m.quota({"pods": "9"})], nodes=EXPORTED)),
+}
 
 NO_LIMIT = {"allocatable": {"pods": None}, "capacity": {"pods": None}}
 NO_HOSTNAME = {"labels": {m.HOSTNAME: None}}
