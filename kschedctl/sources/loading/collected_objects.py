@@ -16,7 +16,6 @@ from kschedctl.sources.operators.embedded_template import embedded_template_path
 from kschedctl.sources.parsing.line_map import FieldPath
 from kschedctl.sources.parsing.position import DocumentPosition
 from kschedctl.sources.parsing.provenance import DocumentOrigin, ManifestDocument, Provenance, SkippedObject
-from kschedctl.sources.parsing.untyped_data import mapping_at
 from kschedctl.sources.recorded.evidence import Evidence
 from kschedctl.sources.recorded.object_names import NamesByNamespace
 from kschedctl.sources.recorded.pod_metrics import SampleCollector
@@ -25,6 +24,7 @@ from kschedctl.sources.snapshots.list_metadata import ListRecords
 from kschedctl.sources.snapshots.snapshot import Header as SnapshotHeader
 from kschedctl.sources.snapshots.snapshot import Note
 from kschedctl.sources.validation.quantities import QuantityCheck, quantity_message
+from kschedctl.sources.validation.secret_outline import secret_outline
 
 if TYPE_CHECKING:
     from kschedctl.sources.operators.custom_workloads import PodTemplates
@@ -87,10 +87,10 @@ class CollectedObjects(Struct):
 
     def _keep_document(self, raw_object: Any, field_path: FieldPath, first_object_index: int) -> None:
         """Keep a manifest as written, for validation and dry runs."""
-        if (raw_object.get("apiVersion"), raw_object.get("kind")) == ("v1", "Secret"):
-            raw_object = _without_secret_values(raw_object)
-        object_indexes = range(first_object_index, len(self.objects))
         position = self.provenance.origins[-1].position
+        if (raw_object.get("apiVersion"), raw_object.get("kind")) == ("v1", "Secret"):
+            raw_object = secret_outline(raw_object, is_from_chart=bool(position.template))
+        object_indexes = range(first_object_index, len(self.objects))
         self.documents.append(ManifestDocument(raw_object, object_indexes, position, field_path))
 
     def check_unknown_fields(self, raw_object: Any, field_path: FieldPath, type_: type[KubeObject]) -> None:
@@ -143,12 +143,3 @@ class CollectedObjects(Struct):
         """Locate a field; `problem_count` is the number of problems already reported."""
         position = self.provenance.origins[-1].position
         return position.place(field_path, find_line=problem_count < _MAX_LINE_LOOKUPS)
-
-
-def _without_secret_values(secret: dict[str, Any]) -> dict[str, Any]:
-    """Return a Secret with only its name and keys. The empty key, which no real Secret has, holds a fingerprint."""
-    metadata = mapping_at(secret, "metadata")
-    names = {key: metadata.get(key) for key in ("name", "namespace")}
-    keys = dict.fromkeys([*mapping_at(secret, "data"), *mapping_at(secret, "stringData")], "")
-    fingerprint = str(hash(repr(secret)))  # It shows a gate whether the Secret changes.
-    return {"apiVersion": "v1", "kind": "Secret", "metadata": names, "data": keys | {"": fingerprint}}

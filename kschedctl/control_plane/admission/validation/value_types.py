@@ -6,6 +6,7 @@ derives it from the API's schema. A field or kind that it lacks may be that of a
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from functools import cache
@@ -16,10 +17,12 @@ import msgspec
 
 from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.control_plane.admission.validation.field import Problems
+from kschedctl.objects.kinds import is_built_in_group
 from kschedctl.objects.quantity import is_quantity
 
 TABLE_PATH: Final = Path(__file__).with_name("field_types.json")
 _TYPO_CUTOFF: Final = 0.85
+_STABLE_VERSION: Final = re.compile(r".+\.k8s\.io/v\d+")
 _LIST: Final = "[]"
 _MAP: Final = "map[string]"
 _JSON_TYPES: Final = {str: "string", bool: "bool", int: "number", float: "number", dict: "object", list: "array"}
@@ -39,6 +42,24 @@ def validate_value_types(document: Mapping[str, Any]) -> Problems:
     """Report each value of a manifest that the API server cannot decode."""
     kind = _kind(document)
     return _type_problems(dict(document), kind if kind in _table() else "any", "")
+
+
+def unserved_kind_problem(document: Mapping[str, Any]) -> FieldProblem | None:
+    """Report a misspelled kind, or a wrong group or version, in a built-in group such as `networking.k8s.io`.
+
+    A kind that resembles none in the table may be that of a newer version, and so may an alpha or a beta.
+    """
+    api_version, _, kind = _kind(document).rpartition("/")
+    if _kind(document) in _table() or not (_STABLE_VERSION.fullmatch(api_version) and is_built_in_group(api_version)):
+        return None
+    version_by_kind = {name: version for version, _, name in (key.rpartition("/") for key in _table()) if version}
+    for match in get_close_matches(kind, version_by_kind, 1, _TYPO_CUTOFF):
+        message = f'no matches for kind "{kind}" in version "{api_version}"'
+        if match == kind:
+            return FieldProblem("apiVersion", message, f"Set apiVersion to {version_by_kind[kind]}")
+        if version_by_kind[match] == api_version:
+            return FieldProblem("kind", message, f"Set kind to {match}")
+    return None
 
 
 def without_unknown_fields(document: Mapping[str, Any]) -> Any:

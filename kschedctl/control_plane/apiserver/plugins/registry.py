@@ -15,6 +15,7 @@ from kschedctl.control_plane.apiserver.plugins.classes import (
 from kschedctl.control_plane.apiserver.plugins.limit_ranger import LimitRanger
 from kschedctl.control_plane.apiserver.plugins.namespace_lifecycle import NamespaceLifecycle
 from kschedctl.control_plane.apiserver.plugins.object_validation import ObjectValidation
+from kschedctl.control_plane.apiserver.plugins.other_kinds import OtherKindValidation
 from kschedctl.control_plane.apiserver.plugins.pod_node_selector import PodNodeSelector
 from kschedctl.control_plane.apiserver.plugins.pod_security import PodSecurity
 from kschedctl.control_plane.apiserver.plugins.pod_validation import PodDefaults, PodValidation
@@ -44,6 +45,7 @@ PLUGINS: list[type[AdmissionPlugin]] = [
     MutatingAdmissionWebhook,
     PodValidation,
     ObjectValidation,
+    OtherKindValidation,
     ValidatingPolicyAdmission,
     ResourceQuotaAdmission,
 ]

@@ -1,0 +1,70 @@
+"""The API server's validation of Services, and of the manifests whose kinds are not simulated."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import cached_property
+from typing import Any
+
+from kschedctl.control_plane.admission.rejection import RuleViolation
+from kschedctl.control_plane.admission.validation.field import Field
+from kschedctl.control_plane.admission.validation.value_types import unserved_kind_problem, validate_value_types
+from kschedctl.control_plane.apiserver.plugin import AdmissionPhase, AdmissionPlugin
+from kschedctl.control_plane.apiserver.request import AdmissionRequest, Verb
+from kschedctl.control_plane.workloads.manifest_set import record_of
+from kschedctl.control_plane.workloads.release import Release
+from kschedctl.errors import Place
+from kschedctl.objects.core import Service
+from kschedctl.products.deploy_tools import ARGO_CD, Option
+from kschedctl.sources.parsing.provenance import SkippedObject
+
+
+class OtherKindValidation(AdmissionPlugin):
+    """No input has the live objects of these kinds in full, so an update is held against the base revision.
+
+    That proves no refusal, because the change may undo one that was never applied.
+    """
+
+    name = "OtherKindValidation"
+    phase = AdmissionPhase.VALIDATION
+
+    def handles(self, request: AdmissionRequest) -> bool:
+        """See `AdmissionPlugin.handles`."""
+        is_written = request.document is not None and request.verb is not Verb.DELETE
+        return is_written and not request.is_answered and isinstance(request.object, Service | None)
+
+    def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
+        """See `AdmissionPlugin.validate`. `ObjectValidation` reports a value of the wrong type."""
+        from kschedctl.control_plane.admission.validation import other_kinds  # few questions have such manifests
+
+        merge = self.inputs.release.merges.get(request.key)
+        document = merge.written if merge else request.document or {}
+        problems = list(other_kinds.other_kind_problems(document, self.inputs.gates))
+        if unserved := unserved_kind_problem(document):
+            problems = [unserved]
+        old_document = self._base_documents.get(_identity(document))
+        changes = list(other_kinds.other_update_problems(old_document, document)) if old_document else []
+        if not (problems or changes) or any(validate_value_types(document)):
+            return
+        record = record_of(SkippedObject("", request.key.kind, Place(), document))
+        release = Release([record], ())
+        if not release.resources:  # a hook may never run, and is created anew if it does
+            return
+        for problem in problems:
+            yield RuleViolation.of(problem, rule="apply-rejected", next_step=problem.hint or "")
+        # Argo CD applies bindings with `kubectl auth reconcile`, which recreates one whose role changes.
+        is_argo_cd = request.method is not None and request.method.applier.name == ARGO_CD.name
+        is_recreated = is_argo_cd and other_kinds.type_of(document) in other_kinds.BINDING_TYPES
+        is_spared = any(release.has_option(record, option) for option in (Option.FORCE, Option.CREATE_ONLY))
+        if changes and not (is_recreated or is_spared or request.may_recreate):
+            step = f"If the base revision is deployed, undo that change or give the {request.key.kind} a new name"
+            yield RuleViolation.of(changes[0], rule="apply-rejected", next_step=step, is_certain=False)
+
+    @cached_property
+    def _base_documents(self) -> dict[tuple[str, ...], Mapping[str, Any]]:
+        return {_identity(document): document for document in self.inputs.release.base_documents}
+
+
+def _identity(document: Mapping[str, Any]) -> tuple[str, ...]:
+    paths = ("apiVersion", "kind", "metadata.namespace", "metadata.name")
+    return tuple(Field("", document).at(path).text for path in paths)

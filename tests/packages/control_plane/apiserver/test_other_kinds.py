@@ -1,0 +1,63 @@
+"""A release fails if the API server refuses its Service, or a manifest of a kind that is not simulated."""
+
+import pytest
+
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support import other_kinds as o
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+ARGO_CD = {"argocd.argoproj.io/tracking-id": "shop:/RoleBinding:shop/web"}
+
+
+def refusal(manifest, base=None):
+    """Return the weight of the finding that refuses a manifest, if there is one."""
+    command = "gate --no-fixes --base base.json" if base else "gate --no-fixes"
+    result = cli.ask_json(command, [m.node("a1")], [manifest], base=[base])
+    assert not any(value in result.stdout + result.stderr for value in ("hunter", "54321"))
+    return next((each["weight"] for each in result.report["findings"] if each["code"] == "apply-rejected"), None)
+
+
+@pytest.mark.parametrize("name", o.TWINS)
+def test_only_the_invalid_twin_refusal(name):
+    assert [refusal(manifest) for manifest in o.TWINS[name]] == [None, "blocker"]
+
+
+@pytest.mark.parametrize("name", o.UPDATES)
+def test_immutable_field_is_compared_with_the_base_revision(name):
+    base, valid, invalid = o.UPDATES[name]
+
+    assert [refusal(valid, base), refusal(invalid, base), refusal(invalid)] == [None, "unknown", None]
+
+
+@pytest.mark.parametrize(
+    "manifest",
+    [
+        o.ingress("shop.${DOMAIN}"),
+        o.ingress("INGRESS_HOST"),
+        o.core("Secret", data={"a": "<path:vault/shop#token>"}),
+        o.core("Secret", data={"a": "ENC[AES256_GCM,data:a]"}, type="ENC[a]", sops={}),
+        o.with_metadata(o.service(), labels={"version": "$(VERSION)"}),
+        o.with_metadata(o.ingress(pathType=None), annotations={"helm.sh/hook": "test"}),
+        m.manifest("networking.k8s.io/v1", "KindOfTheFuture", "web"),
+    ],
+)
+def test_placeholders_hooks_and_newer_kinds_are_not_judged(manifest):
+    assert refusal(manifest) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "annotations", "expected"),
+    [
+        ("role", ARGO_CD, False),
+        ("ConfigMap", ARGO_CD, True),
+        ("ConfigMap", {"kustomize.toolkit.fluxcd.io/force": "enabled"}, False),
+        ("ConfigMap", {"kustomize.toolkit.fluxcd.io/ssa": "IfNotPresent"}, False),
+        ("Secret", {"helm.sh/hook": "pre-upgrade"}, False),
+    ],
+)
+def test_deploy_tool_may_recreate_or_spare_the_object(name, annotations, expected):
+    base, _, changed = (o.with_metadata(each, annotations=annotations) for each in o.UPDATES[name])
+
+    assert bool(refusal(changed, base)) == expected
