@@ -14,6 +14,7 @@ from kschedctl.control_plane.workloads.custom_metrics import (
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pods.pod_requests import CPU, pod_requests
 from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.usage import PodUsage
 from kschedctl.objects.workload_autoscalers import (
     AutoscalerMetric,
     HorizontalPodAutoscaler,
@@ -80,6 +81,22 @@ def replicas_for_requests(
     if is_edited and was_at_maximum and not _shows_all_loads(earlier):
         unknown_loads.append("metric")
     return ReplicaDemand(desired, tuple(unknown_loads))
+
+
+def replicas_for_usage(
+    autoscaler: HorizontalPodAutoscaler, samples: Sequence[PodUsage], spec: PodSpec, replicas: int
+) -> int:
+    """Return the count that an HPA scales up to if `replicas` pods of a spec share the sampled usage, or 0."""
+    rules = autoscaler.spec.behavior.scale_up
+    desired = 0
+    for metric in _targets(autoscaler) if rules.select_policy != "Disabled" else ():
+        amounts = (pair for sample in samples for pair in sample.amounts(metric.name).items())
+        usage = sum(amount for container, amount in amounts if metric.container in ("", container))
+        usage *= 1 if metric.name == CPU else 1000  # memory is sampled in bytes
+        target = _target_amount(metric) * (_request(spec, metric) / 100 if metric.target.average_utilization else 1)
+        if target and usage / replicas / target > 1 + parse_quantity(rules.tolerance).nano / 10**9:
+            desired = max(desired, ceil(usage / target))
+    return desired
 
 
 def allows_more_replicas(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler) -> bool:

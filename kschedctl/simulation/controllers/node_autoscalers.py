@@ -22,6 +22,8 @@ from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, p
 from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
+from kschedctl.control_plane.workloads.replica_sets import is_same_template
+from kschedctl.objects.apps import CronJob, Deployment, Job
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.nodes.karpenter_labels import NODE_POOL
 from kschedctl.objects.text.phrases import format_names
@@ -41,7 +43,7 @@ from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES, MAX_RETRIE
 from kschedctl.simulation.nodes.agents.needs import is_needed_by_tracked, pods_without_driver
 from kschedctl.simulation.nodes.agents.new_nodes import lacks_of
 from kschedctl.simulation.nodes.lifecycle import launch_nodes
-from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Key
 
@@ -53,6 +55,8 @@ _SAFE_VOLUME_COUNT: Final = 8
 _MAX_FUTILE_PASSES: Final = 3
 _MAX_QUOTE: Final = 280
 _MAX_PROVISION_MINUTES: Final = 15
+_BOOT_SECONDS: Final = 120
+"""An estimate of how long a pod may wait for a new node. A deadline up to that is a doubt."""
 _REASON_ORDER: Final = (
     NoScaleUpCode.LIMIT,
     NoScaleUpCode.UNKNOWN,
@@ -172,6 +176,7 @@ class NodeAutoscalers(Controller):
         self._last_added_nodes += launched_nodes
         api_state.scale_up.nodes += launched_nodes
         api_state.scale_up.add_assumptions(_overdue_pods(api_state, launched_nodes))
+        api_state.scale_up.add_assumptions(_short_deadlines(api_state, launched_nodes))
 
     def _abandon_pods_without_agent(self, api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> None:
         """Stop adding nodes for the pods that need what the last ones did not get from an agent."""
@@ -383,3 +388,28 @@ def _overdue_pods(api_state: ApiState, nodes: Sequence[NewNode]) -> Iterator[str
             f"no node has arrived for {format_names(overdue_pod_names)} in over {_MAX_PROVISION_MINUTES} minutes; "
             "check the autoscaler's events and logs for failed launches"
         )
+
+
+def _short_deadlines(api_state: ApiState, nodes: Sequence[NewNode]) -> Iterator[str]:
+    """Point out the workloads of a change that may fail while their pods wait, since a node starts at once here."""
+    pods = filter(None, (api_state.tracked_by_key.get(key) for new_node in nodes for key in new_node.pods))
+    for key in dict.fromkeys(pod.workload for pod in pods if pod.origin is PodOrigin.NEW):
+        workload = api_state.ownership.workload(key)
+        if isinstance(workload, Job | CronJob):
+            job = workload.spec.job_template if isinstance(workload, CronJob) else workload
+            field, seconds = "activeDeadlineSeconds", job.spec.active_deadline_seconds
+        elif isinstance(workload, Deployment) and _has_new_template(workload, api_state):
+            field, seconds = "progressDeadlineSeconds", workload.spec.progress_deadline_seconds
+        else:
+            continue
+        if seconds and seconds <= _BOOT_SECONDS:
+            yield (
+                f"{key.in_words} needs a new node, which may take longer than its {field} of {seconds}; "
+                "raise that deadline to several minutes"
+            )
+
+
+def _has_new_template(deployment: Deployment, api_state: ApiState) -> bool:
+    """Return whether a Deployment rolls out. Its deadline does not apply to more replicas of a finished rollout."""
+    old = api_state.loaded.find(Deployment, deployment.name, deployment.namespace)
+    return old is None or not is_same_template(deployment.spec.template, old.spec.template)

@@ -75,11 +75,14 @@ admission plugins:
   reason: They become ready, and so lose the taint `node.kubernetes.io/not-ready`.
 - entries: >-
     AlwaysDeny DenyServiceExternalIPs ImagePolicyWebhook LimitPodHardAntiAffinityTopology NamespaceAutoProvision
-    PodTolerationRestriction
   class: assumed
   by: [recorded-create-failure, dry-run-rejected]
   subject: Optional admission plugins
-  reason: Those that are off by default, such as ImagePolicyWebhook and PodTolerationRestriction, are off.
+  reason: Those that are off by default, such as ImagePolicyWebhook, are off.
+- entries: PodTolerationRestriction
+  class: checked
+  by: [admission-denied]
+  reason: A toleration whose key the namespace does not allow is an unknown.
 - entries: PodNodeSelector
   class: checked
   by: [namespace-node-selector]
@@ -271,7 +274,7 @@ pod fields:
 - entries: PersistentVolumeClaimSpec.{dataSource,dataSourceRef,volumeAttributesClassName}
   class: assumed
   subject: New PVCs
-  reason: Their data source and VolumeAttributesClass exist, and provisioning succeeds.
+  reason: Their VolumeAttributesClass and any data source other than a PVC exist, and provisioning succeeds.
 - entries: Container.image ImageVolumeSource.reference SecurityProfileOCI.ref PodSpec.imagePullSecrets
   class: assumed
   by: [pod-cannot-start, recorded-start-failure]
@@ -289,7 +292,7 @@ pod fields:
   class: assumed
   by: [csi-driver-absent, recorded-start-failure]
   subject: Inline volumes
-  reason: The node can mount them. Their Secret, disk, share or `hostPath` exists, and a CSI driver that the cluster has runs on that node.
+  reason: The node can mount them. Their Secret, disk, share or `hostPath` exists, and a CSI driver that the cluster has runs on that node, unless its CSINode lacks it.
 - entries: ClusterTrustBundleProjection.{name,signerName,labelSelector} PodCertificateProjection.signerName
   class: assumed
   by: [recorded-start-failure]

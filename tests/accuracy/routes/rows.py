@@ -333,6 +333,7 @@ WITHOUT_ROW = {
     "DefaultTolerationSeconds ExtendedResourceToleration": "They only add tolerations, which stop no pod.",
     "PodDefaults PodTopologyLabels": "They only fill in fields, and refuse nothing.",
     "ObjectValidation PersistentVolumeClaimResize": "They refuse an edit for its content, never a replacement pod.",
+    "PodTolerationRestriction": "It is off by default, so it only raises a doubt.",
     "OtherKindValidation": "It refuses only a written Service or a kind that is not simulated, never a pod.",
     "PriorityClass": "It refuses only a written PriorityClass, never a pod or a workload.",
     "ServerDryRun": "It repeats the answers of a live API server, which a replay lacks.",

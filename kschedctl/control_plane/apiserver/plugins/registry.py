@@ -23,7 +23,11 @@ from kschedctl.control_plane.apiserver.plugins.resource_quota import ResourceQuo
 from kschedctl.control_plane.apiserver.plugins.server_dry_run import ServerDryRun
 from kschedctl.control_plane.apiserver.plugins.service_account import ServiceAccountAdmission
 from kschedctl.control_plane.apiserver.plugins.storage import DefaultStorageClass, PersistentVolumeClaimResize
-from kschedctl.control_plane.apiserver.plugins.tolerations import DefaultTolerationSeconds, ExtendedResourceToleration
+from kschedctl.control_plane.apiserver.plugins.tolerations import (
+    DefaultTolerationSeconds,
+    ExtendedResourceToleration,
+    PodTolerationRestriction,
+)
 from kschedctl.control_plane.apiserver.plugins.webhooks import MutatingAdmissionWebhook
 
 PLUGINS: list[type[AdmissionPlugin]] = [
@@ -37,6 +41,7 @@ PLUGINS: list[type[AdmissionPlugin]] = [
     PriorityAdmission,
     PriorityClassAdmission,
     DefaultTolerationSeconds,
+    PodTolerationRestriction,
     ExtendedResourceToleration,
     DefaultStorageClass,
     PersistentVolumeClaimResize,

@@ -24,6 +24,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.storage import CsiDriver, CsiNode, PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.simulation.recorded.records import loaded_records
@@ -36,7 +37,8 @@ CSI_DRIVER_ABSENT = register(
     Stage.START,
     Weight.BLOCKER,
     "A manifest's pod has a volume whose CSI driver has no CSIDriver, no CSINode entry and no bound PV. Uncertain if "
-    "the release has a DaemonSet or a custom resource, which may install the driver.",
+    "the release has a DaemonSet or a custom resource, which may install the driver. Also uncertain if only a new "
+    "pod's node lacks it.",
     "the pods of {} need a CSI driver that is not installed",
     "Install the driver before the release, or correct its name",
     excuse=Excuse.SHARED,
@@ -101,6 +103,40 @@ def doubtful_provisioners(created: CreatedPods) -> Iterator[Finding]:
             yield PVC_NOT_PROVISIONED.finding(
                 doubt, [*dict.fromkeys(workloads), key_of(storage_class)], weight=Weight.UNKNOWN
             )
+
+
+@runs_on(CreatedPods)
+def impossible_clones(created: CreatedPods) -> Iterator[Finding]:
+    """Report the new PVCs that clone one which is absent or larger. A CSI provisioner then creates no volume."""
+    objects = created.session.cluster.objects
+    uses = {
+        use.key: requested.workload
+        for requested in created.cached(requested_pods)
+        if requested.is_needed
+        for use in claim_uses(requested.pod)
+    }
+    for key, workload in uses.items():
+        claim = objects.find(PersistentVolumeClaim, key.name, key.namespace)
+        if claim is None or claim.spec.volume_name not in ("", simulated_volume_name(claim)):
+            continue
+        if _driver_of_claim(claim, objects) and (flaw := _clone_flaw(claim, created)):
+            yield PVC_NOT_PROVISIONED.finding(
+                f"PVC {claim.namespace}/{claim.name} clones {flaw}",
+                [key_of(claim), workload],
+                weight=Weight.UNKNOWN,
+                next_step="Set its dataSource to an existing PVC of its namespace, and request at least that size",
+            )
+
+
+def _clone_flaw(claim: PersistentVolumeClaim, created: CreatedPods) -> str:
+    reference = claim.spec.data_source
+    if reference is None or reference.kind != "PersistentVolumeClaim" or not reference.restored_name:
+        return ""
+    source = created.session.cluster.objects.find(PersistentVolumeClaim, reference.name, claim.namespace)
+    if source is None:
+        return f"PVC {reference.name}, which was not found"
+    size, source_size = (parse_quantity(each.spec.resources.requests.get("storage", 0)) for each in (claim, source))
+    return f"PVC {reference.name}, but requests less than its {source_size}" if size < source_size else ""
 
 
 def _is_shared(claim: PersistentVolumeClaim) -> bool:

@@ -54,7 +54,7 @@ PVC_MISSING = register(
     Stage.SCHEDULE,
     Weight.BLOCKER,
     "The release prunes a PVC that a remaining workload uses. Its running pods stay, but cannot be replaced. "
-    "Without Nodes, also any PVC that a new pod needs and its namespace lacks.",
+    "Without Nodes, or with `nodeName`, also any PVC that a new pod needs and its namespace lacks.",
     "{} would be deleted",
     "Restore the PVC in the manifests, or remove its volume from the workload",
     alternative="Remove that volume from the workload",
@@ -102,13 +102,16 @@ def missing_configuration(created: CreatedPods) -> Iterator[Finding]:
 
 @runs_on(CreatedPods)
 def missing_claims(created: CreatedPods) -> Iterator[Finding]:
-    """Check the PVCs of every new pod if the Nodes are unknown. With Nodes, the scheduler does that."""
+    """Check the PVCs of every new pod that the scheduler does not: one with `nodeName`, and all without Nodes."""
     cluster = created.cluster
-    if not cluster.lacks_nodes(created.session) or PersistentVolumeClaim in (*cluster.gaps, *cluster.absent):
+    if PersistentVolumeClaim in (*cluster.gaps, *cluster.absent):
         return
     objects = created.session.cluster.objects
+    lacks_nodes = cluster.lacks_nodes(created.session)
     for requested in created.cached(requested_pods):
         pod = requested.pod
+        if not (pod.spec.volumes and (lacks_nodes or pod.spec.node_name)):
+            continue
         # A pod that was never created may wait for an earlier step of the release, which brings its PVC.
         is_created = any(record.full_name == pod.full_name for record in created.pods)
         if not (is_created and cluster.has_namespace(pod.namespace)):

@@ -9,8 +9,9 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.cache.mutation.vertical_autoscaler import resized_spec
 from kschedctl.control_plane.workloads import Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.control_plane.workloads.keda_triggers import has_uncompared_amounts
-from kschedctl.control_plane.workloads.replica_bounds import ReplicaBounds, scale_target_key
+from kschedctl.control_plane.workloads.replica_bounds import ReplicaBounds, bounds_by_target, scale_target_key
 from kschedctl.control_plane.workloads.right_sizing import EntryRemark
+from kschedctl.control_plane.workloads.utilization import replicas_for_usage
 from kschedctl.diagnosis.findings.checks.mutations import VPA_UPDATE_PENDING
 from kschedctl.diagnosis.findings.checks.replicas import replicas_fit
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, unknown_if
@@ -20,7 +21,8 @@ from kschedctl.diagnosis.findings.wording import EXPORT_STEP, export_command, ti
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.text.phrases import as_sentence, format_names
-from kschedctl.objects.workload_autoscalers import ScaledObject, VerticalPodAutoscaler
+from kschedctl.objects.usage import sampled_at
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.controllers.horizontal_autoscaler import (
     demand_of_new_pods,
     has_edited_autoscaler,
@@ -33,6 +35,8 @@ from kschedctl.simulation.controllers.vpa_updater import active_vpa, limit_range
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.usage import sampled_pods
 
 RIGHT_SIZE_SKIPPED = register(
     "right-size-skipped",
@@ -66,7 +70,8 @@ HPA_LOAD_UNKNOWN = register(
     Stage.CREATE,
     Weight.UNKNOWN,
     "An HPA or ScaledObject may add pods after an edit, or after a lower or first request, and the input lacks the "
-    "current load. After an edit alone, a note if its maximum fits.",
+    "current load. After an edit alone, a note if its maximum fits. Also, a first HPA would add pods at the sampled "
+    "usage, and they do not fit.",
     "an HPA may add replicas to {}",
     "Take a new snapshot while the HPA reports metrics, or test its maximum with --replicas max",
     can_change="yes",
@@ -266,3 +271,34 @@ def _may_scale_after_vpa(api_state: ApiState, key: WorkloadKey, replicas: int) -
         return False
     demand = replica_demand(api_state, key, resized_spec(pods[0].spec, vpa, limit_ranges_in(api_state, key.namespace)))
     return demand.replicas > replicas or bool(demand.unknown_loads)
+
+
+@runs_on(SettledCluster)
+def replicas_of_new_hpas(settled: SettledCluster) -> Iterator[Finding]:
+    """Report a workload's first HPA if its replicas do not fit. It has no status, so only samples show them."""
+    result = settled.result
+    if not (result.session.samples and (result.spec.manifests or result.spec.changes)):
+        return
+    autoscaled = bounds_by_target(result.api_state.loaded.all(HorizontalPodAutoscaler))
+    for key, bounds in replica_bounds_by_workload(result.api_state).items():
+        is_first = isinstance(bounds.source, HorizontalPodAutoscaler) and key not in autoscaled
+        if is_first and (finding := _unfitting_replicas(key, bounds.source, result)):
+            yield finding
+
+
+def _unfitting_replicas(key: WorkloadKey, hpa: HorizontalPodAutoscaler, result: SimulationResult) -> Finding | None:
+    workload = scale_target(result.api_state, key)
+    samples = [pod.sample for pod in sampled_pods(result.session, key)]
+    pods = result.api_state.descendant_pods(key)
+    replicas = (workload and replica_count(workload)) or 0
+    if not (workload and replicas and samples and pods):
+        return None
+    desired = min(replicas_for_usage(hpa, samples, pods[-1].spec, replicas), hpa.spec.max_replicas)
+    if desired <= replicas or replicas_fit(result.simulator, [(workload, desired)]):
+        return None
+    return HPA_LOAD_UNKNOWN.finding(
+        f"the new HPA may scale {title_of(key)} from {replicas} to {desired} replicas, and not all would fit",
+        [key],
+        evidence=[f"Its pods use more than the HPA's target ({sampled_at(min(each.time for each in samples))})."],
+        next_step="Raise the target or lower the maximum of the HPA, or make room for those replicas",
+    )

@@ -36,8 +36,9 @@ POD_CANNOT_START = register(
     "pod-cannot-start",
     Stage.START,
     Weight.BLOCKER,
-    "A new pod has an invalid image name, a memory limit below 1Mi, a volume in the wrong mode, or a readiness or "
-    "startup probe on a port name that its container lacks. Uncertain if the image name looks like a placeholder.",
+    "A new pod has an invalid image name, a memory limit below 1Mi, a volume in the wrong mode or out of reach of "
+    "its `nodeName`, or a readiness or startup probe on a port name that its container lacks. Uncertain if the image "
+    "name looks like a placeholder.",
     "the pods of {} would never run",
     "Correct that field of the pod template",
     excuse=Excuse.SHARED,

@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
-from kschedctl.control_plane.scheduler.volumes.claims import claim_class_name, claim_uses
-from kschedctl.control_plane.scheduler.volumes.csi_migration import PLUGIN_BY_PROVISIONER, in_tree_plugin
+from kschedctl.control_plane.scheduler.volumes.pod_drivers import csi_drivers
 from kschedctl.control_plane.workloads.replacement_pods import ObjectLookup
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.objects.pods.tolerations import is_tolerated
-from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.simulation.nodes.agents.new_nodes import lacks_of
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.state.added_nodes import Lack, Role
@@ -27,7 +25,7 @@ def is_needed_by(lack: Lack, pod: Pod | AdmittedPod, find: ObjectLookup) -> bool
         return provision.key in pod_requests(pod.spec)
     if provision.role is Role.DRA_PLUGIN:
         return bool(pod.spec.resource_claims)
-    return provision.key in _csi_drivers(pod, find)
+    return provision.key in csi_drivers(pod, find)
 
 
 def is_needed_by_tracked(lack: Lack, pod: TrackedPod, api_state: ApiState) -> bool:
@@ -46,17 +44,3 @@ def pods_without_driver(api_state: ApiState, pods: Iterable[TrackedPod]) -> Iter
         for lack in lacks_of(api_state, pod.node or ""):
             if lack.provision.role is Role.CSI_PLUGIN and is_needed_by_tracked(lack, pod, api_state):
                 yield pod, lack
-
-
-def _csi_drivers(pod: Pod | AdmittedPod, find: ObjectLookup) -> Iterator[str]:
-    for use in claim_uses(pod):
-        if (claim := find(PersistentVolumeClaim, use.key.name, use.key.namespace)) is None:
-            continue
-        if volume := find(PersistentVolume, claim.spec.volume_name):
-            if volume.spec.csi:
-                yield volume.spec.csi.driver
-            elif plugin := in_tree_plugin(volume.spec):
-                yield plugin.driver
-        elif storage_class := find(StorageClass, claim_class_name(claim)):
-            plugin = PLUGIN_BY_PROVISIONER.get(storage_class.provisioner)
-            yield plugin.driver if plugin else storage_class.provisioner

@@ -1,0 +1,161 @@
+"""Failures outside the scheduler that the input shows, each with a healthy twin."""
+
+import json
+
+import pytest
+
+from tests.support import agent_clusters as a
+from tests.support import manifests as m
+from tests.support import usage as u
+from tests.support.autoscaled_nodes import AUTOSCALERS
+from tests.support.cases import Case
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+DRIVER = "files.csi.example.com"
+NODES = [m.node("a1"), m.node("b1", "b")]
+INLINE = {"name": "data", "csi": {"driver": DRIVER}}
+MOUNT = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+COMMANDS = ["simulate", "gate", "explain"]
+
+
+def weight(code, command, cluster, release=(), about=""):
+    findings = (each for each in Case(command, cluster, release).report()["findings"] if about in each["message"])
+    return next((finding["weight"] for finding in findings if finding["code"] == code), None)
+
+
+def web(**fields):
+    return m.deployment("web", 1, m.pod_spec(100, **fields))
+
+
+def csi_node(name, *drivers):
+    spec = {"drivers": [{"name": driver, "nodeID": name} for driver in drivers]}
+    result = m.manifest("storage.k8s.io/v1", "CSINode", name, spec=spec)
+    result["metadata"] |= {"uid": name, "resourceVersion": "1", "creationTimestamp": a.CREATED}
+    return result
+
+
+def bound_claim(name="data", zone=None, size="1Gi"):
+    spec = m.CLAIM_SPEC | {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": size}}}
+    claim = m.manifest("v1", "PersistentVolumeClaim", name, m.NAMESPACE, spec=spec, status={"phase": "Bound"})
+    claim["metadata"] |= {"uid": name, "annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
+    volume = m.zonal_volume(claim, zone)
+    volume["spec"]["csi"]["driver"] = DRIVER
+    if zone is None:
+        del volume["spec"]["nodeAffinity"]
+    spec["volumeName"] = volume["metadata"]["name"]
+    return [claim, volume]
+
+
+ONE_DRIVER = [*NODES, csi_node("a1", DRIVER), csi_node("b1"), *bound_claim()]
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize("volume", [INLINE, MOUNT], ids=["inline", "PVC"])
+@pytest.mark.parametrize(("node", "expected"), [("a1", None), ("b1", "unknown")])
+def test_node_must_have_the_driver_of_a_volume(command, volume, node, expected):
+    release = [web(volumes=[volume], nodeSelector={m.HOSTNAME: node})]
+
+    assert weight("csi-driver-absent", command, ONE_DRIVER, release) == expected
+
+
+@pytest.mark.parametrize(("drivers", "expected"), [([DRIVER], None), ([], "unknown")])
+def test_drained_pod_needs_its_driver_on_the_next_node(drivers, expected):
+    running = a.running(a.model(gpus=0, volumes=[MOUNT]), "a1")
+    cluster = [*NODES, csi_node("a1", DRIVER), csi_node("b1", *drivers), *bound_claim(), *running]
+
+    assert weight("csi-driver-absent", "drain a1", cluster) == expected
+
+
+def test_driver_may_come_with_the_release_or_be_proven_by_a_running_pod():
+    release = [web(volumes=[MOUNT], nodeSelector={m.HOSTNAME: "b1"})]
+    plugin = a.daemon_set("plugin", volumes=[{"name": "socket", "hostPath": {"path": "/var/lib/kubelet/plugins"}}])
+    user = a.running(a.model(gpus=0, volumes=[MOUNT]), "b1")
+
+    assert weight("csi-driver-absent", "simulate", ONE_DRIVER, [*release, plugin]) is None
+    assert weight("csi-driver-absent", "simulate", [*ONE_DRIVER, *user], release) is None
+    assert weight("csi-driver-absent", "simulate", ONE_DRIVER, [*release, a.daemon_set("logs")]) == "unknown"
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize(
+    ("code", "storage", "expected"),
+    [
+        ("pod-cannot-start", bound_claim(zone="a"), "blocker"),
+        ("pod-cannot-start", bound_claim(zone="b"), None),
+        ("pvc-missing", bound_claim("other"), "blocker"),
+        ("pvc-missing", bound_claim(), None),
+    ],
+)
+def test_pod_with_a_node_name_must_reach_its_volume(command, code, storage, expected):
+    cluster = [*NODES, *storage, m.pod("other", m.pod_spec(1, nodeName="a1"))]
+
+    assert weight(code, command, cluster, [web(volumes=[MOUNT], nodeName="b1")]) == expected
+
+
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [(bound_claim("old"), None), (bound_claim("old", size="2Gi"), "unknown"), (bound_claim("other"), "unknown")],
+    ids=["exists", "larger", "absent"],
+)
+def test_clone_needs_its_source(source, expected):
+    spec = m.CLAIM_SPEC | {"dataSource": {"kind": "PersistentVolumeClaim", "name": "old"}}
+    release = [m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=spec), web(volumes=[MOUNT])]
+    cluster = [*NODES, m.storage_class() | {"provisioner": DRIVER}, *source]
+
+    assert weight("pvc-not-provisioned", "simulate", cluster, release) == expected
+
+
+def with_deadline(kind, seconds, cpu):
+    if kind == "Deployment":
+        return m.deployment("web", 1, m.pod_spec(cpu), progressDeadlineSeconds=seconds)
+    job = {"activeDeadlineSeconds": seconds, "template": {"spec": m.pod_spec(cpu, restartPolicy="Never")}}
+    spec = job if kind == "Job" else {"schedule": "@daily", "jobTemplate": {"spec": job}}
+    return m.manifest("batch/v1", kind, "web", m.NAMESPACE, spec=spec)
+
+
+@pytest.mark.parametrize("autoscaler", AUTOSCALERS.values())
+@pytest.mark.parametrize("kind", ["Job", "CronJob", "Deployment"])
+@pytest.mark.parametrize(("seconds", "cpu", "expected"), [(60, 3000, "unknown"), (300, 3000, None), (60, 500, None)])
+def test_short_deadline_may_end_before_a_new_node_starts(autoscaler, kind, seconds, cpu, expected):
+    node = a.node("g1", gpus=0)
+    cluster = [node, *autoscaler([node], 5), m.pod("other", m.pod_spec(3000, nodeName="g1"))]
+    release = [with_deadline(kind, seconds, cpu)]
+
+    assert weight("autoscaler-not-modeled", "simulate", cluster, release, about="DeadlineSeconds") == expected
+
+
+@pytest.mark.parametrize(
+    ("usage", "maximum", "expected"),
+    [(1500, 20, "unknown"), (1500, 4, None), (1000, 20, None), (None, 20, None)],
+    ids=["6 replicas", "maximum fits", "4 replicas", "no sample"],
+)
+def test_first_hpa_adds_replicas_at_the_sampled_usage(usage, maximum, expected):
+    running = u.app("web", ["a1", "b1"], u.container(cpu=1000))
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    spec = {"scaleTargetRef": target, "maxReplicas": maximum, "targetCPUUtilizationPercentage": 50}
+    hpa = m.manifest("autoscaling/v1", "HorizontalPodAutoscaler", "web", m.NAMESPACE, spec=spec)
+    cluster = [
+        m.node("a1", cpu=2000),
+        m.node("b1", cpu=2000),
+        *(u.using(running, main=(usage, 100)) if usage else running),
+    ]
+
+    assert weight("hpa-load-unknown", "gate", cluster, [hpa]) == expected
+
+
+@pytest.mark.parametrize(
+    ("allowed", "running", "expected"),
+    [("gpu", [], "unknown"), ("batch", [], None), ("", [], None), ("gpu", ["spot"], None)],
+    ids=["other key", "listed", "every key", "not enforced"],
+)
+def test_namespace_may_restrict_tolerations(allowed, running, expected):
+    def tolerations(*keys):
+        return [{"key": key, "operator": "Exists"} for key in keys]
+
+    namespace = m.manifest("v1", "Namespace", m.NAMESPACE)
+    annotation = {"scheduler.alpha.kubernetes.io/tolerationsWhitelist": json.dumps(tolerations(allowed))}
+    namespace["metadata"]["annotations"] = annotation
+    cluster = [*NODES, namespace, m.pod("other", m.pod_spec(1, nodeName="a1", tolerations=tolerations(*running)))]
+
+    assert weight("admission-denied", "simulate", cluster, [web(tolerations=tolerations("batch"))]) == expected
