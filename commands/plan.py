@@ -200,6 +200,7 @@ def plan(
             "bare_minimum": spare.survive_word == "none",
             "except_pinned": spare.except_pinned,
             "fail_mode": changes.fail_mode,
+            "ignore_pending": ignore_pending,
         }
         plan_report: NodePlan | Consolidation
         if shrink_options.shrink:
@@ -217,7 +218,6 @@ def plan(
                 catalogue=prices.catalogue or "",
                 max_cost=prices.max_cost,
                 most_trials=prices.trials or _MAX_MIXES,
-                ignore_pending=ignore_pending,
                 survive_as_today=spare.survive_word == "today",
                 **shared_args,
             )
@@ -236,6 +236,7 @@ class _SharedRequestArgs(SimulationFields):
     bare_minimum: bool
     except_pinned: bool
     fail_mode: FailMode | None
+    ignore_pending: bool
 
 
 def _check_options(prices: PriceOptions, shrink_options: ShrinkOptions, scheduler: SchedulerOptions) -> None:

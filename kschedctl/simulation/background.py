@@ -39,6 +39,7 @@ class Background(Struct, frozen=True):
         is_for_change: Whether the question is about a change, even if it leaves out no workload.
         outside_subject: The pods that `subject` leaves out in one simulation; see `among`.
         scheduled_today: The pods that get a node without that simulation's changes. They count if they then get none.
+        awaited: The pods for which a plan must provide, although it ignores the other pending pods.
     """
 
     subject: frozenset[WorkloadKey] | None = None
@@ -48,6 +49,7 @@ class Background(Struct, frozen=True):
     is_for_change: bool = False
     outside_subject: frozenset[str] = frozenset()
     scheduled_today: frozenset[str] = frozenset()
+    awaited: frozenset[str] = frozenset()
 
     def adding(self, workloads: Iterable[WorkloadKey]) -> Background:
         """Return a copy with further workloads."""

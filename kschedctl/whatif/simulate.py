@@ -218,7 +218,16 @@ class SimulationResult:
 
     def ignores(self, pod: TrackedPod) -> bool:
         """Return whether the question is not about a pod, whether or not it has got a node."""
+        if pod.name in self._background.awaited:
+            return False
         return (self.spec.ignore_pending and pod.was_pending) or self._background.includes(pod)
+
+    @property
+    def still_awaited(self) -> list[TrackedPod]:
+        """The pending pods of the input for which a plan must provide, and that have no node."""
+        return [
+            pod for pod in self.tasks if pod.was_pending and not pod.placed and pod.name in self._background.awaited
+        ]
 
     def has_lost_place(self, pod: TrackedPod) -> bool:
         """Return whether a pending pod of the input gets a node only without the manifests and changes."""

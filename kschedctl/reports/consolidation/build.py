@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.admission.defaults import default_node
 from kschedctl.control_plane.scheduler.cache.node_table import node_allocatable
 from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.diagnosis.findings.checks.drains import loses_empty_dir
 from kschedctl.objects.nodes.node_pools import pool_or_instance_type
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode, StayingNodes
 from kschedctl.reports.drain.scale_down import ScaleDownReport
@@ -111,6 +112,7 @@ def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> Rem
         waves=len({pod.wave for pod in evicted_pods}),
         waited_for=list(dict.fromkeys(pdb.name for pod in evicted_pods for pdb in pod.blocking_pdbs)),
         destinations=dict(sorted(destinations.items(), key=lambda item: (-item[1], natural_key(item[0])))),
+        loses_empty_dir=any(loses_empty_dir(drained.pod) for drained in evicted_pods),
     )
 
 

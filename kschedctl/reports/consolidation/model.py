@@ -43,6 +43,7 @@ HoldName = Literal[
     "autoscaler",
     "data",
     "restart",
+    "pending",
 ]
 
 
@@ -62,6 +63,7 @@ class RemovedNode(ReportObject, frozen=True):
     waves: Annotated[int, doc("How many waves of evictions it takes.")]
     waited_for: Annotated[list[str], doc("PDBs that delay some evictions.")]
     destinations: Annotated[dict[str, int], doc("Number of replacement pods by node.")]
+    loses_empty_dir: Annotated[bool, doc("Whether its drain needs `--delete-emptydir-data`.")] = False
 
 
 class LostTolerance(ReportObject, frozen=True):

@@ -24,6 +24,7 @@ _BRIEF_REASONS: Final = {
     "failure": "{} needs a spare node",
     "restart": "needed to restart {}",
     "budget": "PDB {}",
+    "pending": "{} waits for room",
 }
 _MAX_DETAILED_POOLS: Final = 2
 _CONTROL_PLANE: Final = "control plane"

@@ -106,5 +106,6 @@ def _drain_commands(plan: Consolidation) -> list[str]:
     names = [node.name for node in plan.nodes]
     if len(" ".join(names)) > _MAX_CORDON_WIDTH:
         return []
-    drain = shlex.join(["kubectl", "drain", names[0], "--ignore-daemonsets"])
+    flags = ["--delete-emptydir-data"] if any(node.loses_empty_dir for node in plan.nodes) else []
+    drain = shlex.join(["kubectl", "drain", names[0], "--ignore-daemonsets", *flags])
     return [shlex.join(["kubectl", "cordon", *names]), drain] if len(names) > 1 else [drain]

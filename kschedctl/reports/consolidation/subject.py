@@ -230,6 +230,9 @@ def _steps_to_free_a_node(plan: Consolidation) -> list[Advice]:
     if main.hold in _DRAIN_BLOCKERS or (main.hold == "room" and _are_mostly_empty(main.nodes, plan)):
         command = follow_up_command(["drain", node], plan.cluster, has_changes=bool(plan.changes))
         return [Advice(f"Find out how to drain {node}", [command])]
+    if main.hold == "pending":
+        command = follow_up_command(["plan"], plan.cluster, has_changes=bool(plan.changes))
+        return [Advice("Find the nodes that the pending pods need", [command])]
     if main.hold == "data":
         return [Advice(f"Move the data off {node}, or allow that caveat if the data is disposable")]
     if main.hold in NEEDED_HOLDS and plan.safety.minimum and not plan.right_sizing:

@@ -20,7 +20,8 @@ def scope_warnings(report: AnyPlan) -> Iterator[str]:
     if report.grown_share is not None and not (isinstance(report, NodePlan) and report.growth):
         yield f"The workloads that grow have {share_text(report.grown_share)} in the cluster."
     yield from set_aside_sentences(report.set_aside, "zone" if report.survives.get("zones") else "node")
-    others = [name for name in report.cluster.already_pending if name not in report.set_aside.pending]
+    named = {*report.set_aside.pending, *report.set_aside.forgotten}
+    others = [name for name in report.cluster.already_pending if name not in named]
     yield from already_pending_warnings(replace(report.cluster, already_pending=others))
 
 

@@ -16,6 +16,7 @@ class SetAside(ReportObject, frozen=True, kw_only=True):
 
     pending: Annotated[list[str], doc("Pods that are already pending, and that no new node would take.")] = []
     pinned: Annotated[list[NamedObject], doc("Workloads with a pod that cannot leave a lost node or zone.")] = []
+    forgotten: Annotated[list[str], doc("Pods that have been pending for so long that nobody waits for them.")] = []
     stores: Annotated[list[NamedObject], doc("StatefulSets that have too few spare PVs for the growth.")] = []
 
 
@@ -24,6 +25,8 @@ def set_aside_sentences(set_aside: SetAside, lost: str = "node") -> Iterator[str
     if pods := set_aside.pending:
         state = f"{'are' if len(pods) > 1 else 'is'} already pending"
         yield f"The result leaves out {join_names(pods, 2)}, which {state}: more nodes of these types do not help."
+    if pods := set_aside.forgotten:
+        yield f"The result leaves out {join_names(pods, 2)}, which {'have' if pods[1:] else 'has'} long been pending."
     if set_aside.pinned:
         names = full_names(set_aside.pinned)
         yield f"The result leaves out pods of {names}, which cannot move if their {lost} is lost."

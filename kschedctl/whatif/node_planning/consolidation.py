@@ -39,7 +39,12 @@ from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.proposed_removals import RemovalProposal, VerifiedRemovals
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.removal_search import RemovalSearch, is_close_to_bound
-from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, find_unremovable_nodes
+from kschedctl.whatif.node_planning.unremovable_nodes import (
+    KeepReason,
+    KeepReasonCode,
+    awaited_nodes,
+    find_unremovable_nodes,
+)
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import RestartCheck
@@ -110,6 +115,7 @@ class ConsolidationRequirements(Struct, frozen=True):
         waived: The reasons to keep a node that are ignored.
         left_alone: Further nodes that stay, with their reasons.
         survives_today: Whether the cluster is known to meet `survival` with all its nodes.
+        awaited_pods: The pending pods that keep the nodes they could use, unless they get one.
     """
 
     spec: SimulationSpec
@@ -121,6 +127,7 @@ class ConsolidationRequirements(Struct, frozen=True):
     waived: Sequence[KeepReasonCode] = ()
     left_alone: Mapping[str, KeepReason] = {}
     survives_today: bool = False
+    awaited_pods: frozenset[str] = frozenset()
 
     @property
     def spec_with_headroom(self) -> SimulationSpec:
@@ -269,6 +276,7 @@ class NodeRemovals:
         self.prices = {
             name: node_type.price if node_type else default_price for name, node_type in self._types.items()
         }
+        self._awaited_nodes = awaited_nodes(self.simulation.simulator, requirements.awaited_pods)
         self._unpriced = {name for name, node_type in self._types.items() if requirements.shapes and node_type is None}
 
     def estimate(self, requirements: ConsolidationRequirements) -> list[str]:
@@ -376,7 +384,7 @@ class NodeRemovals:
         """Return a simulator, the nodes that stay without a trial, and the prices of the others."""
         simulator = start_simulator(session, self._options, SimulationSpec(), pending=False)
         asked = {node.name for selector in requirements.keep for node in find_nodes(self._api_state, selector)}
-        kept = dict(requirements.left_alone)
+        kept = dict(requirements.left_alone) | self._awaited_nodes
         kept |= find_unremovable_nodes(simulator.api_state, asked, self._unpriced, waived=requirements.waived)
         names = (self.prices.keys() & session.cluster.nodes.names) - kept.keys()
         return simulator, kept, {name: self.prices[name] for name in sorted(names)}

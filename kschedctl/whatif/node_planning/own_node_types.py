@@ -103,7 +103,12 @@ def _amount(node: Node, resource: str) -> float:
     return parse_quantity(node.status.allocatable.get(resource, 0)).nano / 1e9
 
 
-def one_node_of_each_type(settled: Simulator, offered: Sequence[NodeType] = ()) -> list[Callable[[ApiState], None]]:
-    """Return the functions that each add a node of one type in one zone, for the `offered` types and the cluster's."""
-    own_types = own_node_types(settled.api_state.nodes, (task.pod for task in settled.tasks)).shapes
+def one_node_of_each_type(
+    settled: Simulator, offered: Sequence[NodeType] = (), *, among: Sequence[Node] = ()
+) -> list[Callable[[ApiState], None]]:
+    """Return the functions that each add a node of one type in one zone, for the `offered` types and the cluster's.
+
+    With `among`, only those nodes stand for the cluster.
+    """
+    own_types = own_node_types(among or settled.api_state.nodes, (task.pod for task in settled.tasks)).shapes
     return [each.add_nodes_change(zone, 1).apply for each in (*offered, *own_types) for zone in each.zones or ("",)]

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import cache, cached_property
+from itertools import chain
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
@@ -27,7 +28,7 @@ from kschedctl.whatif.node_planning.present_safety import zone_loss_counts_on
 from kschedctl.whatif.orders import can_repeat, numbered_order
 from kschedctl.whatif.reach import reached_nodes
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
-from kschedctl.whatif.risks.loss_judge import fatal_failures
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
@@ -117,7 +118,11 @@ class PlanOrders:
             survival = replace(survival, unreached=self._unreached)
             if survival.short_of_zones and not zone_loss_counts_on(self._reached, survival, moved):
                 survival = replace(survival, zones=0)
-        return next(fatal_failures(moved, survival, lessons=self._lessons), None)
+        # A node loss moves far fewer pods than a zone loss, and most plans that fail do so already then.
+        judge = LossJudge(moved, survival.mode, lessons=self._lessons)
+        return next(
+            chain(judge.failures(replace(survival, zones=0)), judge.failures(replace(survival, nodes=0))), None
+        )
 
     def broken_restart(self, moved: Simulator, order: EventOrder) -> BrokenRestart | None:
         """Return a restart that fails only after the drains of one order."""

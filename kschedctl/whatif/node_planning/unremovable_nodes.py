@@ -18,15 +18,17 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES, SYSTEM_POOL_TAINT
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.pods.pod_requests import parse_quantities, pod_requests
 from kschedctl.simulation.eviction.drain_requests import DrainRequests
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.volumes.attachments import host_data_volume, local_volumes_by_node, uses_local_volume
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
 from kschedctl.whatif.disruption.overdue_pods import hangs_drain
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
-from kschedctl.whatif.own_nodes import own_nodes
+from kschedctl.whatif.own_nodes import is_in_service, own_nodes
 from kschedctl.whatif.unmet_demands import unmet_demands
 
 
@@ -63,6 +65,8 @@ class KeepReasonCode(StrEnum):
     """It may hold data in a hostPath volume, or in a local volume that no pod uses now."""
     RESTART = "restart"
     """Without it, a workload could no longer restart, roll out or start its next run."""
+    AWAITED = "pending"
+    """A pending pod waits for capacity on such nodes."""
 
 
 SCALE_DOWN_REASONS: Final = (KeepReasonCode.ANNOTATION, KeepReasonCode.AUTOSCALER)
@@ -125,6 +129,22 @@ def no_other_node_reason(pending: Sequence[TrackedPod], node: str, api_state: Ap
         return reason("Its pods cannot be rescheduled", names, first.inspected, others)
     unmet = unmet_demands(own.demands, [other for other in api_state.nodes if other.name != node], "its")
     return reason(f"It runs {first.workload.full_name}, and no other node {unmet}", names)
+
+
+def awaited_nodes(settled: Simulator, awaited_pods: Collection[str]) -> dict[str, KeepReason]:
+    """Return the nodes that would take one of some pods if they had room. Removing one deepens that shortage."""
+    api_state = settled.api_state
+    waiting = {pod.workload: pod for pod in settled.tasks if pod.name in awaited_pods and not pod.placed}
+    reasons: dict[str, KeepReason] = {}
+    for workload, pod in sorted(waiting.items(), reverse=True):
+        requests = pod_requests(pod.pod.spec)
+        text = f"Pending pods of {workload.full_name} wait for room on them"
+        for node in own_nodes(pod.pod, api_state.nodes, api_state.find).nodes:
+            sizes = parse_quantities(node.status.allocatable)
+            is_large_enough = all(amount <= sizes.get(name, amount) for name, amount in requests.items())
+            if is_large_enough and (is_in_service(node) or any(map(is_recreated, api_state.pods_on([node.name])))):
+                reasons[node.name] = KeepReason(KeepReasonCode.AWAITED, text, needed_by=workload.full_name)
+    return reasons
 
 
 def find_unremovable_nodes(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterable, Iterator, Sequence, Set
 from typing import Final
 
 from msgspec.structs import replace
@@ -22,7 +22,7 @@ from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.text.phrases import duration_phrase
-from kschedctl.simulation.controllers.node_drainer import DrainAction
+from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions
 from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
@@ -160,25 +160,40 @@ def quota_delays(settled_cluster: SettledCluster) -> Iterator[Finding]:
 
 @runs_on(DrainedNodes)
 def refused_pods(drained_nodes: DrainedNodes) -> Iterator[Finding]:
-    """Apply kubectl's `daemonSetFilter` and `localStorageFilter`."""
+    """Report the flags that a drain needs."""
     drain = drained_nodes.result
-    options = drained_nodes.result.drain_options
-    listed_namespaces = {daemon_set.namespace for daemon_set in drain.api_state.loaded.all(DaemonSet)}
+    return missing_flags((drained_pod.pod for drained_pod in drain.pods), drain.api_state, drain.drain_options)
+
+
+@runs_on(SettledCluster)
+def refused_pods_of_planned_moves(settled_cluster: SettledCluster) -> Iterator[Finding]:
+    """Report the flags that the drains of a pool need, if a plan recommends its replacement."""
+    api_state = settled_cluster.result.api_state
+    if settled_cluster.known_replacement is not None:
+        yield from missing_flags(
+            (pod for move in api_state.pool_moves for pod in move.pods), api_state, DrainOptions()
+        )
+
+
+def loses_empty_dir(pod: Pod) -> bool:
+    """Return whether kubectl evicts a pod only with `--delete-emptydir-data`."""
+    return not pod.is_terminal and any(volume.empty_dir is not None for volume in pod.spec.volumes)
+
+
+def missing_flags(drained_pods: Iterable[Pod], api_state: ApiState, options: DrainOptions) -> Iterator[Finding]:
+    """Apply kubectl's `daemonSetFilter` and `localStorageFilter`."""
+    listed_namespaces = {daemon_set.namespace for daemon_set in api_state.loaded.all(DaemonSet)}
     pods_by_refusal = defaultdict[tuple[str, Weight], list[Pod]](list)
-    for pod in (
-        drained_pod.pod
-        for drained_pod in drain.pods
-        if not (drained_pod.pod.is_terminal or is_static_pod(drained_pod.pod))
-    ):
+    for pod in (pod for pod in drained_pods if not (pod.is_terminal or is_static_pod(pod))):
         owner = pod.metadata.controller
         if owner and (owner.api_version, owner.kind) == ("apps/v1", "DaemonSet"):
             if not options.ignore_daemonsets:
                 pods_by_refusal["--ignore-daemonsets", Weight.BLOCKER].append(pod)
-            elif not (options.force or drain.api_state.find(DaemonSet, owner.name, pod.namespace)) and (
+            elif not (options.force or api_state.find(DaemonSet, owner.name, pod.namespace)) and (
                 listed_namespaces & {pod.namespace, "kube-system"}
             ):
                 pods_by_refusal["--force", Weight.UNKNOWN].append(pod)
-        elif any(volume.empty_dir is not None for volume in pod.spec.volumes):
+        elif loses_empty_dir(pod):
             weight = Weight.NOTE if options.delete_emptydir_data else Weight.BLOCKER
             pods_by_refusal["--delete-emptydir-data", weight].append(pod)
     for (flag, weight), pods in pods_by_refusal.items():

@@ -47,7 +47,7 @@ def for_simulation(prepared: PreparedSimulation) -> Background:
     changed = changed_workloads(prepared, prepared.plan())
     if not (changed or any(map(_removes_capacity, options.changes))):
         return Background()
-    return Background(workloads=_forgotten_workloads(prepared.cluster.records) - changed, is_for_change=True)
+    return Background(workloads=forgotten_workloads(prepared.cluster.records) - changed, is_for_change=True)
 
 
 def for_scenario(prepared: PreparedSimulation, expectations: Expectations, base: Sequence[TopLevel]) -> Background:
@@ -145,7 +145,7 @@ def _abandoned_in_both_revisions(prepared: PreparedSimulation) -> frozenset[Work
     """Return the forgotten workloads that a change leaves as they are deployed. Helm would wait even for those."""
     release = prepared.release
     cluster = prepared.cluster
-    if not (forgotten := _forgotten_workloads(cluster.records) & _keys(release.objects)):
+    if not (forgotten := forgotten_workloads(cluster.records) & _keys(release.objects)):
         return frozenset()
     from kschedctl.whatif.base_revision import keys_as_in_base  # only a gate needs them
     from kschedctl.whatif.live_revision import deployed_keys
@@ -180,7 +180,8 @@ def _named_workloads(references: Sequence[str], records: Records) -> set[Workloa
     return keys.union(pending[reference] for reference in references if reference in pending)
 
 
-def _forgotten_workloads(records: Records) -> frozenset[WorkloadKey]:
+def forgotten_workloads(records: Records) -> frozenset[WorkloadKey]:
+    """Return the workloads whose pods have been pending for so long that nobody waits for them."""
     pending = set(map(records.store.workload_of, records.store.pods_on([""])))
     return frozenset(key for key in pending if _is_forgotten(key, records))
 
