@@ -58,6 +58,7 @@ class _Start(NamedTuple):
     reader: str
     paths: list[str]
     skipped_names: Collection[str] = ()
+    document: str = ""
 
 
 class ForeignReaders:
@@ -121,26 +122,45 @@ class ForeignReaders:
 
     def _starts(self) -> Iterator[_Start]:
         """Yield what deploys files and is no part of this cluster's rendering."""
-        own: list[_Start] = []
-        for name in (name for name in self._names if name not in self._read_names):
-            path = PurePosixPath(name)
-            if path.name in KUSTOMIZATION_FILES:
-                yield _Start(path.parent.as_posix(), [name])
-            elif (self._root / name).is_symlink():
-                yield from [] if self._is_harmless_link(path) else [_Start(name, [name])]
-            elif not self._is_template_without_chart(path):
-                documents = filter(_DEPLOYS.search, split_documents(self._text(name)))
-                for document in (each for each in documents if not self._is_environment(each)):
-                    start = self._start(name, name, document)
-                    if self._is_what_was_rendered(start.paths) and has_one_destination(document):
-                        own.append(start)
-                    else:
-                        yield start
-        # The one resource that deploys exactly what was rendered is how this cluster gets it.
-        yield from own if own[1:] else ()
+        yield from (start for start in self._unread_starts if start is not self._own_start)
         for application in self._head.applications.values():
             if get(application.resource, "spec.kubeConfig"):
                 yield self._start(short_name(application.resource), "", _text_of(application.resource))
+
+    @cached_property
+    def _unread_starts(self) -> list[_Start]:
+        starts: list[_Start] = []
+        for name in (name for name in self._names if name not in self._read_names):
+            path = PurePosixPath(name)
+            if path.name in KUSTOMIZATION_FILES:
+                starts.append(_Start(path.parent.as_posix(), [name]))
+            elif (self._root / name).is_symlink():
+                starts += [] if self._is_harmless_link(path) else [_Start(name, [name])]
+            elif not self._is_template_without_chart(path):
+                documents = filter(_DEPLOYS.search, split_documents(self._text(name)))
+                starts += (self._start(name, name, each) for each in documents if not self._is_environment(each))
+        return starts
+
+    @cached_property
+    def _own_start(self) -> _Start | None:
+        """The one resource that deploys exactly what was rendered, which is how this cluster gets it."""
+        own = [each for each in self._unread_starts if _deploys_once(each) and self._is_what_was_rendered(each.paths)]
+        return own[0] if len(own) == 1 else None
+
+    @cached_property
+    def _own_document(self) -> str | None:
+        """The text of that resource, if only one chain of parents, such as a root Application, deploys it."""
+        chain_of_parents = [self._own_start] if self._own_start else []
+        while chain_of_parents:
+            name = chain_of_parents[-1].reader
+            others = (each for each in self._unread_starts if each not in chain_of_parents)
+            parents = [each for each in others if any(name in self._files_below(path) for path in each.paths)]
+            if not parents:
+                return chain_of_parents[0].document
+            if parents[1:] or not _deploys_once(parents[0]):
+                break
+            chain_of_parents += parents
+        return None
 
     def _start(self, reader: str, name: str, document: str) -> _Start:
         """A chart's directory may hold the values of every cluster, of which a resource reads those that it names."""
@@ -148,7 +168,8 @@ class ForeignReaders:
         in_charts = [own for own in self._own_values if any(own.startswith(f"{path}/") for path in paths)]
         resources = list(objects_in(parse(document))) if in_charts else []
         is_plain = len(resources) == 1 and resources[0]["kind"] in _CHART_USERS
-        return _Start(reader, paths, [own for own in in_charts if is_plain and not _may_name(resources[0], own)])
+        skipped_names = [own for own in in_charts if is_plain and not _may_name(resources[0], own)]
+        return _Start(reader, paths, skipped_names, document)
 
     @cached_property
     def _own_values(self) -> list[str]:
@@ -163,13 +184,15 @@ class ForeignReaders:
     def _readers(self, starts: Iterable[_Start]) -> dict[str, str]:
         """Return the files that some starts lead to, also through the resources among them, with the first of each."""
         readers: dict[str, str] = {}
-        for reader, paths, skipped_names in starts:
+        for reader, paths, skipped_names, _ in starts:
             pending = [name for path in paths for name in self._files_from(path, skipped_names)]
             while pending:
                 if (name := pending.pop()) in readers:
                     continue
                 readers[name] = reader
                 for document in split_documents(self._text(name)):
+                    if document == self._own_document:
+                        continue
                     # The values of an app of apps have paths too, but no kind.
                     if _DEPLOYS.search(document) or not re.search(r"(?m)^kind:", document):
                         pending += chain.from_iterable(map(self._files_below, self._references(name, document)))
@@ -244,6 +267,10 @@ class ForeignReaders:
         for base in bases:
             path = os.path.normpath(os.path.join(base, pattern)).replace(os.sep, "/").lstrip("/")
             yield from sorted(matching(self._paths, path) if "*" in path else {path} & self._paths)
+
+
+def _deploys_once(start: _Start) -> bool:
+    return bool(start.document) and has_one_destination(start.document)
 
 
 def _text_of(resource: Object) -> str:

@@ -82,6 +82,25 @@ def test_generator_outside_of_the_paths_counts_too(generator, is_edited):
     assert edited_files(files, "apps") == ["apps/web.yaml"] * is_edited
 
 
+ROOT = application({"path": "root"})
+
+
+@pytest.mark.parametrize(
+    ("parents", "is_edited"),
+    [
+        ({"root/root.yaml": [ROOT]}, True),
+        ({"root/root.yaml": [ROOT], "start.yaml": [application({"path": "root/root.yaml"})]}, True),
+        ({"a.yaml": [ROOT], "b.yaml": [ROOT]}, False),
+        ({"set.yaml": [generated(CLUSTERS, path="root")]}, False),
+        ({"root/root.yaml": [ROOT], "root/set.yaml": [generated(CLUSTERS)]}, False),
+    ],
+)
+def test_parent_of_this_clusters_application_is_no_other_reader(parents, is_edited):
+    files = {"apps/web.yaml": WEB, "root/web.yaml": [application()]}
+
+    assert edited_files(files | parents, "apps") == ["apps/web.yaml"] * is_edited
+
+
 @NEEDS_HELM
 @pytest.mark.parametrize(
     ("helm", "is_edited"),
