@@ -14,7 +14,7 @@ from tests.support.autoscaled_nodes import cluster_autoscaler, karpenter
 from tests.support.cases import Case, annotated, job, labeled, patched, web
 from tests.support.check_cases.common import HELM, LIVE, MOUNT, NODES, OPERATOR, SETTINGS, SHOP, WEB, core, hook
 from tests.support.check_clusters import app, hpa, running
-from tests.support.edit_cases import CHART_WITH_SETTINGS, EditCase
+from tests.support.edit_cases import CHART_WITH_SETTINGS, OUTDATED_SIZES, WEB_WITH_PROXY, EditCase
 from tests.support.own_formats import catalogue, scenario
 from tests.support.recommendations import scan, vpa
 
@@ -270,6 +270,8 @@ _SCALING = {
     "hpa-load-unknown": ask("gate", [web(1, 250)], [*LIVE, cpu_hpa(10)]),
     "hpa-maximum-reached": ask("simulate --right-size vpa", cluster=[*LIVE, cpu_hpa(2, load=60), vpa("web", "100m")]),
     "edit-side-effect": EditCase("gate chart -n shop", [*NODES, *LIVE], **CHART_WITH_SETTINGS),
+    "resize-outdated": ask("simulate --changes sizes.json", cluster=LIVE, sizes=OUTDATED_SIZES),
+    "resize-unnamed": EditCase("gate", [*NODES, *LIVE], [WEB_WITH_PROXY]),
     "right-size-placement": ask(
         "plan --shrink --survive none --right-size vpa",
         cluster=[*LIVE, m.pdb("web", maxUnavailable=0), vpa("web", "300m")],

@@ -10,9 +10,10 @@ from tests.support.kinds import require
 CPU_REQUEST = "/spec/template/spec/containers/0/resources/requests/cpu"
 
 
-def sizes(reference):
+def sizes(reference, **members):
     """Return a file of changes that lowers a request."""
-    changes = [{"json-patch": {"object": reference, "patch": [{"op": "add", "path": CPU_REQUEST, "value": "300m"}]}}]
+    operation = {"op": "add", "path": CPU_REQUEST, "value": "300m", **members}
+    changes = [{"json-patch": {"object": reference, "patch": [operation]}}]
     return {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes", "changes": changes}
 
 
@@ -30,6 +31,9 @@ class EditCase(Case):
         return nullcontext()
 
 
+OUTDATED_SIZES = sizes("shop/Deployment/web", container="main", before="400m")
+WEB_WITH_PROXY = web()
+WEB_WITH_PROXY["spec"]["template"]["spec"]["containers"].append({"name": "proxy", "image": "proxy:1"})
 CHART_WITH_SETTINGS = {
     "chart/Chart.yaml": "{apiVersion: v2, name: shop, version: 1.0.0}",
     "chart/values.yaml": "cpu: 500m\n",
