@@ -93,3 +93,36 @@ UPDATES = {
     "headless": (service(), service(type="NodePort"), service(clusterIP="None")),
 }
 """A manifest, a valid update of it, and an invalid one."""
+
+WIDGET_FIELDS = {
+    "size": {"type": "integer"},
+    "ratio": {"type": "number"},
+    "port": {"x-kubernetes-int-or-string": True},
+    "modes": {"type": "array", "items": {"type": "string", "enum": ["Fast", "Safe"]}},
+    "settings": {"type": "object", "additionalProperties": {"type": "string"}},
+}
+WIDGET_SCHEMA = {"type": "object", "properties": {"spec": {"type": "object", "properties": WIDGET_FIELDS}}}
+WIDGET_CRD = m.manifest(
+    "apiextensions.k8s.io/v1",
+    "CustomResourceDefinition",
+    "widgets.example.com",
+    spec={
+        "group": "example.com",
+        "scope": "Namespaced",
+        "names": {"kind": "Widget", "plural": "widgets"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": WIDGET_SCHEMA}}],
+    },
+)
+WIDGET_SPECS = [
+    ({"size": 3, "ratio": 1, "port": "http", "modes": ["Safe"], "settings": {"a": "1"}}, True),
+    ({"size": None, "port": 80, "unknown": 1}, True),
+    ({"size": "3"}, False),
+    ({"modes": "Fast"}, False),
+    ({"modes": ["fast"]}, False),
+    ({"settings": {"a": 1}}, False),
+]
+"""The spec of a custom resource, and whether it is valid."""
+
+
+def widget(spec):
+    return m.manifest("example.com/v1", "Widget", "web", m.NAMESPACE, spec=spec)

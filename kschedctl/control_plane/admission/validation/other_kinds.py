@@ -46,6 +46,11 @@ def type_of(document: Mapping[str, Any]) -> str:
     return f"{document.get('apiVersion')}/{document.get('kind')}"
 
 
+def is_placeholder(text: str) -> bool:
+    """Return whether a pipeline may still replace a part of a text."""
+    return _PLACEHOLDER.search(text) is not None
+
+
 def other_kind_problems(document: Mapping[str, Any], gates: AdmissionGates) -> Problems:
     """Validate a manifest. Of a custom resource, only the labels and annotations are checked."""
     manifest = Field("", document)
@@ -90,13 +95,13 @@ def _has_other_data(old: Field, new: Field, *, is_outline: bool) -> bool:
 
 
 def _unless_placeholder(validate: _Validator, field: Field) -> Problems:
-    if not _PLACEHOLDER.search(field.text):
+    if not is_placeholder(field.text):
         yield from validate(field)
 
 
 def _literal_entries(entries: Field) -> Field:
     pairs = entries.mapping.items()
-    return entries.with_value({key: text for key, text in pairs if not _PLACEHOLDER.search(f"{key} {text}")})
+    return entries.with_value({key: text for key, text in pairs if not is_placeholder(f"{key} {text}")})
 
 
 def _validate_choice(field: Field, *choices: str) -> Problems:

@@ -6,7 +6,9 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
 
-from kschedctl.control_plane.admission.rejection import RuleViolation
+from kschedctl.control_plane.admission.rejection import FieldProblem, RuleViolation
+from kschedctl.control_plane.admission.validation import other_kinds
+from kschedctl.control_plane.admission.validation.custom_schemas import schema_problems, schemas_by_type
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.admission.validation.value_types import unserved_kind_problem, validate_value_types
 from kschedctl.control_plane.apiserver.plugin import AdmissionPhase, AdmissionPlugin
@@ -35,8 +37,6 @@ class OtherKindValidation(AdmissionPlugin):
 
     def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         """See `AdmissionPlugin.validate`. `ObjectValidation` reports a value of the wrong type."""
-        from kschedctl.control_plane.admission.validation import other_kinds  # few questions have such manifests
-
         merge = self.inputs.release.merges.get(request.key)
         document = merge.written if merge else request.document or {}
         problems = list(other_kinds.other_kind_problems(document, self.inputs.gates))
@@ -44,7 +44,8 @@ class OtherKindValidation(AdmissionPlugin):
             problems = [unserved]
         old_document = self._base_documents.get(_identity(document))
         changes = list(other_kinds.other_update_problems(old_document, document)) if old_document else []
-        if not (problems or changes) or any(validate_value_types(document)):
+        mismatch = None if document == old_document else self._schema_problem(document)
+        if not (problems or changes or mismatch) or any(validate_value_types(document)):
             return
         record = record_of(SkippedObject("", request.key.kind, Place(), document))
         release = Release([record], ())
@@ -52,6 +53,8 @@ class OtherKindValidation(AdmissionPlugin):
             return
         for problem in problems:
             yield RuleViolation.of(problem, rule="apply-rejected", next_step=problem.hint or "")
+        if mismatch:  # a webhook may correct it, and an update may keep a value that was valid once
+            yield RuleViolation.of(mismatch, rule="apply-rejected", is_certain=False)
         # Argo CD applies bindings with `kubectl auth reconcile`, which recreates one whose role changes.
         is_argo_cd = request.method is not None and request.method.applier.name == ARGO_CD.name
         is_recreated = is_argo_cd and other_kinds.type_of(document) in other_kinds.BINDING_TYPES
@@ -59,6 +62,19 @@ class OtherKindValidation(AdmissionPlugin):
         if changes and not (is_recreated or is_spared or request.may_recreate):
             step = f"If the base revision is deployed, undo that change or give the {request.key.kind} a new name"
             yield RuleViolation.of(changes[0], rule="apply-rejected", next_step=step, is_certain=False)
+
+    def _schema_problem(self, document: Mapping[str, Any]) -> FieldProblem | None:
+        """Check a custom resource whose CRD is in the release. A snapshot has no schemas."""
+        if (schema := self._schemas.get(other_kinds.type_of(document))) is None:
+            return None
+        return next(schema_problems(Field("", document)["spec"], schema.at("properties.spec")), None)
+
+    @cached_property
+    def _schemas(self) -> dict[str, Field]:
+        raw_input = self.inputs.release.raw_input
+        documents = (document.data for document in (raw_input.documents if raw_input else ()))
+        definitions = (each for each in documents if each.get("kind") == "CustomResourceDefinition")
+        return {name: schema for each in definitions for name, schema in schemas_by_type(each).items()}
 
     @cached_property
     def _base_documents(self) -> dict[tuple[str, ...], Mapping[str, Any]]:

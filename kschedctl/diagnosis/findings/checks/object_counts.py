@@ -6,7 +6,8 @@ result is uncertain, because the input does not always show whether an object is
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -22,6 +23,7 @@ from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.objects.apps import DaemonSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota, Service
+from kschedctl.objects.dra import ResourceClaimTemplate
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import usual_plural
 from kschedctl.objects.quantity import parse_quantity
@@ -29,6 +31,7 @@ from kschedctl.objects.references import stored_form
 from kschedctl.objects.reporting.wording import describe_command
 from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
 from kschedctl.sources.manifests.charts import HelmRun, RevisionRecord
 from kschedctl.sources.parsing.untyped_data import mapping_at
@@ -38,12 +41,14 @@ QUOTA_OBJECT_COUNT = register(
     Stage.APPLY,
     Weight.UNKNOWN,
     "By its status, a ResourceQuota has no room for the release's ControllerRevisions, load balancers, node ports, "
-    "ConfigMaps, Secrets or custom resources.",
+    "ConfigMaps, Secrets, custom resources, or the ResourceClaims and devices of further pods.",
     "{} may refuse new objects",
     "Ask the quota's owner to raise the limit, or delete unused objects",
     can_change="yes",
     excuse=Excuse.SHARED,
 )
+_MAX_DEVICES = 32
+"""The most that one ResourceClaim can be allocated."""
 _MIN_HISTORY = 2
 """The deployed revision and the new one."""
 
@@ -71,6 +76,7 @@ def exhausted_object_counts(settled: SettledCluster) -> Iterator[Finding]:
     before = api_state.original
     names = settled.cluster.session.admission_inputs.cluster.cached(ClusterNames)
     counted = [*_of_read_kinds(settled.release, before), *_of_skipped_kinds(settled.release, names)]
+    counted += _of_generated_claims(api_state, {quota.namespace for quota in quotas})
     by_limit = group_pairs(((obj.namespace, obj.limit), obj) for obj in counted)
     for quota in quotas:
         live = before.find(ResourceQuota, quota.name, quota.namespace) or quota
@@ -167,6 +173,28 @@ def _of_read_kinds(release: ManifestSet, before: Store) -> Iterator[_CountedObje
                 yield _CountedObject(obj.namespace, "services.loadbalancers", f"Service {obj.name}")
             for _ in obj.spec.ports if obj.spec.type in ("LoadBalancer", "NodePort") else ():
                 yield _CountedObject(obj.namespace, "services.nodeports", f"the node ports of Service {obj.name}")
+
+
+def _of_generated_claims(after: ApiState, namespaces: Collection[str]) -> Iterator[_CountedObject]:
+    """Count what the ResourceClaims of a namespace's pods need beyond those of its earlier pods."""
+    for namespace in sorted({each.namespace for each in after.all(ResourceClaimTemplate)}.intersection(namespaces)):
+        added = _claim_usage(after, namespace) - _claim_usage(after.original, namespace)
+        yield from (_CountedObject(namespace, limit, "the ResourceClaims of new pods") for limit in added.elements())
+
+
+def _claim_usage(store: Store, namespace: str) -> Counter[str]:
+    """Follow upstream's claim evaluator, which counts the largest alternative, and a request for all devices as 32."""
+    usage = Counter[str]()
+    for entry in (entry for pod in store.pods_in(namespace) for entry in pod.spec.resource_claims):
+        if template := store.find(ResourceClaimTemplate, entry.resource_claim_template_name or "", namespace):
+            usage["count/resourceclaims.resource.k8s.io"] += 1
+            for request in template.spec.spec.devices.requests:
+                largest = Counter[str]()
+                for each in (request.exactly,) if request.exactly else request.first_available:
+                    count = _MAX_DEVICES if each.allocation_mode == "All" else min(each.count or 1, _MAX_DEVICES)
+                    largest |= Counter({f"{each.device_class_name}.deviceclass.resource.k8s.io/devices": count})
+                usage += largest
+    return usage
 
 
 def _of_skipped_kinds(release: ManifestSet, names: ClusterNames) -> Iterator[_CountedObject]:

@@ -61,3 +61,10 @@ def test_deploy_tool_may_recreate_or_spare_the_object(name, annotations, expecte
     base, _, changed = (o.with_metadata(each, annotations=annotations) for each in o.UPDATES[name])
 
     assert bool(refusal(changed, base)) == expected
+
+
+@pytest.mark.parametrize(("spec", "is_valid"), o.WIDGET_SPECS)
+def test_custom_resource_is_held_against_the_crd_of_its_release(spec, is_valid):
+    report = cli.ask_json("gate --no-fixes", [m.node("a1")], [o.WIDGET_CRD, o.widget(spec)]).report
+
+    assert ("apply-rejected" not in {finding["code"] for finding in report["findings"]}) == is_valid

@@ -159,3 +159,26 @@ def test_namespace_may_restrict_tolerations(allowed, running, expected):
     cluster = [*NODES, namespace, m.pod("other", m.pod_spec(1, nodeName="a1", tolerations=tolerations(*running)))]
 
     assert weight("admission-denied", "simulate", cluster, [web(tolerations=tolerations("batch"))]) == expected
+
+
+@pytest.mark.parametrize(
+    ("limit", "hard"), [("count/resourceclaims.resource.k8s.io", 2), ("gpu.deviceclass.resource.k8s.io/devices", 4)]
+)
+@pytest.mark.parametrize(("replicas", "expected"), [(2, None), (3, "unknown")])
+def test_quota_must_have_room_for_generated_claims(limit, hard, replicas, expected):
+    def dra(kind, namespace=None, **spec):
+        return m.manifest("resource.k8s.io/v1", kind, "gpu", namespace, spec=spec)
+
+    devices = [{"name": f"gpu-{index}"} for index in range(8)]
+    pool = {"name": "a1", "generation": 1, "resourceSliceCount": 1}
+    request = {"name": "gpu", "exactly": {"deviceClassName": "gpu", "count": 2}}
+    cluster = [
+        *NODES,
+        dra("DeviceClass"),
+        dra("ResourceSlice", driver="gpu.example.com", nodeName="a1", pool=pool, devices=devices),
+        dra("ResourceClaimTemplate", m.NAMESPACE, spec={"devices": {"requests": [request]}}),
+        m.quota({limit: str(hard)}),
+    ]
+    spec = m.pod_spec(100, resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}])
+
+    assert weight("quota-object-count", "simulate", cluster, [m.deployment("web", replicas, spec)]) == expected
