@@ -6,12 +6,15 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.scheduler.cache.mutation.vertical_autoscaler import resized_spec
 from kschedctl.control_plane.workloads import Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.control_plane.workloads.keda_triggers import has_uncompared_amounts
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.replica_bounds import ReplicaBounds, bounds_by_target, scale_target_key
 from kschedctl.control_plane.workloads.right_sizing import EntryRemark
 from kschedctl.control_plane.workloads.utilization import replicas_for_usage
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.diagnosis.findings.checks.mutations import VPA_UPDATE_PENDING
 from kschedctl.diagnosis.findings.checks.replicas import replicas_fit
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, unknown_if
@@ -172,7 +175,8 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
         if replicas >= bounds.maximum:
             continue
         is_edit_alone = bool(demand.unknown_loads) and is_edited and not is_resized(api_state, key)
-        if is_edit_alone or (not demand.unknown_loads and _may_be_edited(api_state, bounds)):
+        is_unread_edit = _may_be_edited(api_state, bounds) or _has_new_modifiers(bounds, settled.release)
+        if is_edit_alone or (not demand.unknown_loads and is_unread_edit):
             edited.append((workload, bounds))
         elif resources := demand.unknown_loads:
             change = "its new settings" if is_edited else f"the new {resources[0]} request"
@@ -216,6 +220,18 @@ def _may_be_edited(api_state: ApiState, bounds: ReplicaBounds) -> bool:
     if isinstance(live, ScaledObject) and isinstance(applied, ScaledObject) and has_uncompared_amounts(live, applied):
         return True
     return sets_unstored_fields(live, applied)
+
+
+def _has_new_modifiers(bounds: ReplicaBounds, release: ManifestSet | None) -> bool:
+    """Return whether a ScaledObject's formula or its target differs from the base revision. Snapshots omit both."""
+    if release is None or not (release.base_documents and isinstance(bounds.source, ScaledObject)):
+        return False
+    indexes = (index for index, obj in enumerate(release.objects) if key_of(obj) == key_of(bounds.source))
+    for document in filter(None, map(release.written_document, indexes)):
+        if old := release.base_document(document.data):
+            before, after = (Field("", each).at("spec.advanced.scalingModifiers") for each in (old, document.data))
+            return before != after
+    return False
 
 
 def _edits_without_load(

@@ -36,9 +36,9 @@ POD_CANNOT_START = register(
     "pod-cannot-start",
     Stage.START,
     Weight.BLOCKER,
-    "A new pod has an invalid image name, a memory limit below 1Mi, a volume in the wrong mode or out of reach of "
-    "its `nodeName`, or a readiness or startup probe on a port name that its container lacks. Uncertain if the image "
-    "name looks like a placeholder.",
+    "A new pod has an invalid image name, a memory limit below 1Mi, a volume in the wrong mode, a volume or device "
+    "that its `nodeName` rules out, or a readiness or startup probe on a port name that its container lacks. "
+    "Uncertain if the image name looks like a placeholder.",
     "the pods of {} would never run",
     "Correct that field of the pod template",
     excuse=Excuse.SHARED,
@@ -58,6 +58,22 @@ def unstartable_pods(created: CreatedPods) -> Iterator[Finding]:
         if is_relevant and requested.workload not in reported and (finding := _first_mistake(requested, created)):
             reported.add(requested.workload)
             yield finding
+
+
+@runs_on(CreatedPods)
+def devices_of_pinned_pods(created: CreatedPods) -> Iterator[Finding]:
+    """Report the pods that set `nodeName` and get a ResourceClaim of their own, which only the scheduler allocates."""
+    pinned = (each for each in created.cached(requested_pods) if each.is_needed and each.pod.spec.node_name)
+    for key, pod in {each.workload: each.pod for each in pinned}.items():
+        if any(claim.resource_claim_template_name for claim in pod.spec.resource_claims):
+            yield POD_CANNOT_START.finding(
+                f"{title_of(key)} sets nodeName, so its ResourceClaim is never allocated",
+                [key],
+                evidence=["Only the scheduler allocates devices, and a pod with nodeName bypasses it."],
+                next_step="Replace nodeName with a nodeSelector on kubernetes.io/hostname",
+                blocks=[key],
+                settings=[Setting(path="/spec/nodeName", value=pod.spec.node_name)],
+            )
 
 
 def _first_mistake(requested: RequestedPod, created: CreatedPods) -> Finding | None:

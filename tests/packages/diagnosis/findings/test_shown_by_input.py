@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.support import agent_clusters as a
+from tests.support import cli
 from tests.support import manifests as m
 from tests.support import usage as u
 from tests.support.autoscaled_nodes import AUTOSCALERS
@@ -161,24 +162,54 @@ def test_namespace_may_restrict_tolerations(allowed, running, expected):
     assert weight("admission-denied", "simulate", cluster, [web(tolerations=tolerations("batch"))]) == expected
 
 
+def dra(kind, namespace=None, **spec):
+    return m.manifest("resource.k8s.io/v1", kind, "gpu", namespace, spec=spec)
+
+
+GPUS = [{"name": f"gpu-{index}"} for index in range(8)]
+GPU_POOL = {"name": "a1", "generation": 1, "resourceSliceCount": 1}
+TWO_GPUS = {"name": "gpu", "exactly": {"deviceClassName": "gpu", "count": 2}}
+WITH_DEVICES = [
+    *NODES,
+    dra("DeviceClass"),
+    dra("ResourceSlice", driver="gpu.example.com", nodeName="a1", pool=GPU_POOL, devices=GPUS),
+    dra("ResourceClaimTemplate", m.NAMESPACE, spec={"devices": {"requests": [TWO_GPUS]}}),
+]
+CLAIMS = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
+
+
 @pytest.mark.parametrize(
     ("limit", "hard"), [("count/resourceclaims.resource.k8s.io", 2), ("gpu.deviceclass.resource.k8s.io/devices", 4)]
 )
 @pytest.mark.parametrize(("replicas", "expected"), [(2, None), (3, "unknown")])
 def test_quota_must_have_room_for_generated_claims(limit, hard, replicas, expected):
-    def dra(kind, namespace=None, **spec):
-        return m.manifest("resource.k8s.io/v1", kind, "gpu", namespace, spec=spec)
+    release = [m.deployment("web", replicas, m.pod_spec(100, resourceClaims=CLAIMS))]
 
-    devices = [{"name": f"gpu-{index}"} for index in range(8)]
-    pool = {"name": "a1", "generation": 1, "resourceSliceCount": 1}
-    request = {"name": "gpu", "exactly": {"deviceClassName": "gpu", "count": 2}}
-    cluster = [
-        *NODES,
-        dra("DeviceClass"),
-        dra("ResourceSlice", driver="gpu.example.com", nodeName="a1", pool=pool, devices=devices),
-        dra("ResourceClaimTemplate", m.NAMESPACE, spec={"devices": {"requests": [request]}}),
-        m.quota({limit: str(hard)}),
-    ]
-    spec = m.pod_spec(100, resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}])
+    assert weight("quota-object-count", "simulate", [*WITH_DEVICES, m.quota({limit: str(hard)})], release) == expected
 
-    assert weight("quota-object-count", "simulate", cluster, [m.deployment("web", replicas, spec)]) == expected
+
+@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize(
+    ("fields", "expected"), [({"nodeName": "a1"}, "blocker"), ({"nodeSelector": {m.HOSTNAME: "a1"}}, None)]
+)
+def test_pod_with_a_node_name_gets_no_device(command, fields, expected):
+    assert weight("pod-cannot-start", command, WITH_DEVICES, [web(resourceClaims=CLAIMS, **fields)]) == expected
+
+
+@pytest.mark.parametrize(("target", "maximum", "expected"), [(5, 20, "unknown"), (5, 4, "note"), (10, 20, None)])
+def test_edited_scaling_modifiers_may_add_replicas(target, maximum, expected):
+    def scaler(target):
+        spec = {
+            "scaleTargetRef": {"name": "web"},
+            "minReplicaCount": 1,
+            "maxReplicaCount": maximum,
+            "advanced": {"scalingModifiers": {"formula": "queue", "target": str(target)}},
+            "triggers": [{"name": "queue", "type": "prometheus", "metadata": {"threshold": "1"}}],
+        }
+        return m.manifest("keda.sh/v1alpha1", "ScaledObject", "web", m.NAMESPACE, spec=spec)
+
+    cluster = [*NODES, *u.app("web", ["a1"], u.container(cpu=1000)), scaler(10)]
+
+    result = cli.ask_json("gate --no-fixes --base base.json", cluster, [scaler(target)], base=[scaler(10)])
+
+    assert {each["code"]: each["weight"] for each in result.report["findings"]}.get("hpa-load-unknown") == expected
