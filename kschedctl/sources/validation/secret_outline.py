@@ -29,7 +29,9 @@ def secret_outline(secret: dict[str, Any], *, is_from_chart: bool) -> dict[str, 
     encoded, plain = mapping_at(secret, "data"), mapping_at(secret, "stringData")
     data: dict[str, object] = dict.fromkeys([*encoded, *plain], "")
     if "sops" not in secret:
-        outline |= {name: secret[name] for name in ("type", "immutable") if name in secret}
+        # `render` drops the field `sops`, but not what that has encrypted.
+        settings = {name: secret[name] for name in ("type", "immutable") if name in secret}
+        outline |= {name: value for name, value in settings.items() if isinstance(value, bool) or _is_literal(value)}
         values = {key: _decoded(text) for key, text in encoded.items() if _is_literal(text)}
         if secret.get("immutable") is True and not is_from_chart:
             texts = {key: text.encode(errors="replace") for key, text in plain.items() if _is_literal(text)}

@@ -18,6 +18,7 @@ from kschedctl.control_plane.workloads.release import Release
 from kschedctl.errors import Place
 from kschedctl.objects.core import Service
 from kschedctl.products.deploy_tools import ARGO_CD, Option
+from kschedctl.products.sync_errors import REASON
 from kschedctl.sources.parsing.provenance import SkippedObject
 
 
@@ -40,11 +41,13 @@ class OtherKindValidation(AdmissionPlugin):
         merge = self.inputs.release.merges.get(request.key)
         document = merge.written if merge else request.document or {}
         problems = list(other_kinds.other_kind_problems(document, self.inputs.gates))
+        old_document = self._base_documents.get(_identity(document))
+        mismatch = None if document == old_document else self._schema_problem(document)
+        if self._has_guessed_values:
+            problems, mismatch = [], None
         if unserved := unserved_kind_problem(document):
             problems = [unserved]
-        old_document = self._base_documents.get(_identity(document))
         changes = list(other_kinds.other_update_problems(old_document, document)) if old_document else []
-        mismatch = None if document == old_document else self._schema_problem(document)
         if not (problems or changes or mismatch) or any(validate_value_types(document)):
             return
         record = record_of(SkippedObject("", request.key.kind, Place(), document))
@@ -68,6 +71,12 @@ class OtherKindValidation(AdmissionPlugin):
         if (schema := self._schemas.get(other_kinds.type_of(document))) is None:
             return None
         return next(schema_problems(Field("", document)["spec"], schema.at("properties.spec")), None)
+
+    @cached_property
+    def _has_guessed_values(self) -> bool:
+        """Whether `render` lacked a variable or some values. Its guesses look real, and pass on to other charts."""
+        marks = (record_of(obj).metadata.annotations for obj in self.inputs.release.skipped_objects)
+        return any(REASON in annotations for annotations in marks)
 
     @cached_property
     def _schemas(self) -> dict[str, Field]:

@@ -5,6 +5,8 @@ import pytest
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import other_kinds as o
+from tests.support.gitops import kustomization, write_pull_request
+from tests.support.repository_gate import verdict, write_cluster
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -38,6 +40,7 @@ def test_immutable_field_is_compared_with_the_base_revision(name):
         o.ingress("INGRESS_HOST"),
         o.core("Secret", data={"a": "<path:vault/shop#token>"}),
         o.core("Secret", data={"a": "ENC[AES256_GCM,data:a]"}, type="ENC[a]", sops={}),
+        o.core("Secret", data={"a": "ENC[AES256_GCM,data:a]"}, immutable="ENC[a]"),
         o.with_metadata(o.service(), labels={"version": "$(VERSION)"}),
         o.with_metadata(o.ingress(pathType=None), annotations={"helm.sh/hook": "test"}),
         m.manifest("networking.k8s.io/v1", "KindOfTheFuture", "web"),
@@ -68,3 +71,20 @@ def test_custom_resource_is_held_against_the_crd_of_its_release(spec, is_valid):
     report = cli.ask_json("gate --no-fixes", [m.node("a1")], [o.WIDGET_CRD, o.widget(spec)]).report
 
     assert ("apply-rejected" not in {finding["code"] for finding in report["findings"]}) == is_valid
+
+
+@pytest.mark.needs("git", "kustomize")
+@pytest.mark.parametrize(
+    ("variables", "expected"),
+    [({"substituteFrom": [{"kind": "Secret", "name": "vars"}]}, "yes"), ({"substitute": {"API_KEY": "a-b"}}, "no")],
+    ids=["only in the cluster", "known"],
+)
+def test_guess_for_a_flux_variable_is_not_judged(variables, expected):
+    def files(name):
+        secret = o.core("Secret", name, data={"key": "${API_KEY}"})
+        return {"root/app.yaml": [kustomization(postBuild=variables)], "apps/secret.yaml": [secret]}
+
+    write_cluster()
+    write_pull_request(files("old"), files("new"))
+
+    assert verdict("root") == expected
