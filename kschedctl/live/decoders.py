@@ -11,9 +11,10 @@ from typing import Final
 import msgspec
 
 from kschedctl.objects.kinds import KINDS
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.meta import ToolFields, TopLevel
 from kschedctl.objects.references import HelmOwner
 from kschedctl.products.deploy_tools import helm_owner
+from kschedctl.sources.applied.config_map_fields import ManagedFieldsEntry, foreign_keys
 
 
 class _PageMeta(msgspec.Struct, frozen=True, rename="camel"):
@@ -29,27 +30,36 @@ class Page(msgspec.Struct, frozen=True):
     metadata: _PageMeta
 
 
-class _RowMetadata(msgspec.Struct, frozen=True):
+class _RowMetadata(msgspec.Struct, frozen=True, rename="camel"):
     annotations: dict[str, str] = {}
+    managed_fields: list[ManagedFieldsEntry] | None = None
 
 
 class _RowObject(msgspec.Struct, frozen=True):
     metadata: _RowMetadata = _RowMetadata()
 
 
-class _TableRow(msgspec.Struct, frozen=True):
+class TableRow(msgspec.Struct, frozen=True):
+    """An object in a `NameTable`, with its metadata if that was requested."""
+
     cells: list[object]
     included: _RowObject | None = msgspec.field(default=None, name="object")
 
     @property
     def helm_owner(self) -> HelmOwner | None:
+        """The release that its annotations name."""
         return None if self.included is None else helm_owner(self.included.metadata.annotations)
+
+    @property
+    def foreign_keys(self) -> ToolFields | None:
+        """The keys of a ConfigMap that others have set."""
+        return foreign_keys(self.included.metadata.managed_fields or (), None) if self.included else None
 
 
 class NameTable(msgspec.Struct, frozen=True):
     """A list as `kubectl get` prints it. The first cell of a row is the name."""
 
-    rows: list[_TableRow] | None
+    rows: list[TableRow] | None
     metadata: _PageMeta
 
 

@@ -16,14 +16,14 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.errors import ClusterError
 from kschedctl.live.connection import Connection
-from kschedctl.live.decoders import DECODE_ERRORS, TABLE_DECODER
+from kschedctl.live.decoders import DECODE_ERRORS, TABLE_DECODER, TableRow
 from kschedctl.live.errors import decode_status
 from kschedctl.live.listing import Listing
 from kschedctl.live.parallel import run_all
 from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import NAMED_KINDS, Kind
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.meta import ToolFields, TopLevel
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, HelmOwner, ObjectNames, object_names
 from kschedctl.products.deploy_tools import CHART_LABEL
@@ -125,15 +125,17 @@ class _NameLister:
     def record(self, request: _Request) -> ObjectNames:
         names: dict[str, bool | None] = {}
         owners: dict[str, HelmOwner] = {}
+        foreign_keys: dict[str, ToolFields] = {}
         for kind in request.kinds:
             listed = {} if kind in self.failures else self._names(kind, request.namespace)
             needs_labels = request.with_helm_labels and listed.keys() - AUTOMATIC_NAMES
             labeled = self._names(kind, request.namespace, **_HELM_QUERY) if needs_labels else {}
-            owners |= {name: owner for name, owner in labeled.items() if owner}
+            owners |= {name: owner for name, row in labeled.items() if row and (owner := row.helm_owner)}
+            foreign_keys |= {name: keys for name, row in labeled.items() if row and (keys := row.foreign_keys)}
             names |= {name: name in labeled if labeled else None for name in listed}
-        return object_names(request.namespace, names, owners)
+        return object_names(request.namespace, names, owners, foreign_keys)
 
-    def _names(self, kind: Kind, namespace: str, **selector: str) -> dict[str, HelmOwner | None]:
+    def _names(self, kind: Kind, namespace: str, **selector: str) -> dict[str, TableRow | None]:
         path = f"/api/v1/namespaces/{namespace}/{kind.plural}"
         query = {"includeObject": "None", "limit": str(MAX_NAMES), **selector}
         try:
@@ -142,7 +144,7 @@ class _NameLister:
                 table = TABLE_DECODER.decode(response.body)
                 if not table.metadata.continue_:
                     return {IN_EVERY_NAMESPACE[kind.kind]: None} | {  # the first marks it as whole
-                        f"{kind.kind}/{row.cells[0]}": row.helm_owner for row in table.rows or ()
+                        f"{kind.kind}/{row.cells[0]}": row for row in table.rows or ()
                     }
                 self.truncated.add(kind)
             elif response.status != 404:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 from zlib import crc32
 
-from kschedctl.objects.meta import KubeObject, ObjectMeta, TopLevel
+from kschedctl.objects.meta import KubeObject, ObjectMeta, ToolFields, TopLevel
 
 IN_EVERY_NAMESPACE: Final = {"ServiceAccount": "ServiceAccount/default", "ConfigMap": "ConfigMap/kube-root-ca.crt"}
 """kube-controller-manager creates these, so a list that has one is taken to be the whole list of its kind."""
@@ -28,16 +28,23 @@ class ObjectNames(TopLevel, frozen=True):
     """Whether each has the label that Helm puts on its objects, if that is known."""
     helm_owners: dict[str, HelmOwner] = {}
     """The release of each that has the label, if that is known."""
+    foreign_keys: dict[str, ToolFields] = {}
+    """For a ConfigMap, the digests of the keys with which its next server-side apply can conflict, if it has any."""
 
 
 def object_names(
-    namespace: str, names: Mapping[str, bool | None], owners: Mapping[str, HelmOwner] | None = None
+    namespace: str,
+    names: Mapping[str, bool | None],
+    owners: Mapping[str, HelmOwner] | None = None,
+    foreign_keys: Mapping[str, ToolFields] | None = None,
 ) -> ObjectNames:
     """Return the record of a namespace, given whether Helm manages each name, and for which release."""
     metadata = ObjectMeta(name="names", namespace=namespace)
     known = {name: flag for name, flag in sorted(names.items()) if flag is not None and name not in AUTOMATIC_NAMES}
     known_owners = {name: owner for name, owner in sorted((owners or {}).items()) if known.get(name)}
-    return ObjectNames("kschedctl.dev/v1alpha1", "ObjectNames", metadata, tuple(sorted(names)), known, known_owners)
+    foreign = dict(sorted((foreign_keys or {}).items()))
+    listed = tuple(sorted(names))
+    return ObjectNames("kschedctl.dev/v1alpha1", "ObjectNames", metadata, listed, known, known_owners, foreign)
 
 
 def stored_form(reference: str) -> str:

@@ -18,6 +18,8 @@ from kschedctl.control_plane.apiserver.apply_method import ApplyMethod
 from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.control_plane.apiserver.state import AdmissionInputs
 from kschedctl.objects.meta import ToolFields
+from kschedctl.objects.references import ObjectNames
+from kschedctl.sources.applied.config_map_fields import UNKNOWN_VALUE
 from kschedctl.sources.applied.field_managers import QUANTITY_MAPS, KeyedPath, path_digest, value_digest
 from kschedctl.sources.parsing.line_map import FieldPath, path_text
 
@@ -69,6 +71,8 @@ def apply_violations(
     fields = _fields_of(document)
     if inputs.has_newer_api:  # any field may be valid there, and the version has its own finding
         fields = [field._replace(is_known=True) for field in fields]
+    if request.key.kind == "ConfigMap" and method.is_server_side is not False:
+        yield from _config_map_conflicts(request, fields, method, inputs)
     if method.is_server_side:
         yield from _repeated_keys(fields, method)
         yield from _unknown_fields(fields, method)
@@ -177,6 +181,16 @@ def _unknown_fields(fields: list[_ManifestField], method: ApplyMethod) -> Iterat
             )
 
 
+def _config_map_conflicts(
+    request: AdmissionRequest, fields: list[_ManifestField], method: ApplyMethod, inputs: AdmissionInputs
+) -> Iterator[RuleViolation]:
+    """The input has only a summary of a ConfigMap, and only if a server-side apply has written it."""
+    for record in inputs.cluster.store.all(ObjectNames).values():
+        ownership = record.foreign_keys.get(f"ConfigMap/{request.key.name}")
+        if ownership and (record.namespace, ownership.manager) == (request.key.namespace, method.applier.manager):
+            yield from _conflicts(fields, ownership, method, {})
+
+
 def _conflicts(
     fields: list[_ManifestField], ownership: ToolFields, method: ApplyMethod, live: Mapping[str, Any]
 ) -> Iterator[RuleViolation]:
@@ -189,12 +203,14 @@ def _conflicts(
         for manager, values in ownership.others.items():
             if digest not in values:
                 continue
+            is_known = values[digest] != UNKNOWN_VALUE
             if values[digest] != value_digest(field.keyed_path, field.value) or _is_spelled_differently(field, live):
                 yield RuleViolation(
                     path_text(field.path),
                     f'conflict with "{manager}"',
                     rule="apply-conflict",
-                    flaw=f"changes {_short_name(field)}, which {manager} has set",
+                    is_certain=is_known,
+                    flaw=f"{'changes' if is_known else 'may change'} {_short_name(field)}, which {manager} has set",
                     origin=f"{applier.name} uses server-side apply here, which protects the fields of other managers",
                     next_step=f"Give {_short_name(field)} its live value in the manifest, or leave it out. To "
                     f"overwrite it, deploy with {applier.force_flag} and use --allow-caveat apply-conflict",

@@ -169,7 +169,7 @@ def _object_change(
         for path, old_value, new_value in _differences(_comparable_data(old_object), _comparable_data(new_object), ())
         # Scheduling ignores these.
         if {"kschedctlDigest", "kschedctlDigests", "kschedctlNoHostData", "managedByHelm"}.isdisjoint(path)
-        if {"kschedctlOwnership", "helmOwners"}.isdisjoint(path)
+        if {"kschedctlOwnership", "helmOwners", "foreignKeys"}.isdisjoint(path)
         # The load of an HPA changes all the time.
         if not (isinstance(new_object, HorizontalPodAutoscaler) and path[0] == "status")
         if path[-1] != "kschedctlSecurity" or (old_value and new_value)  # reading an old List derives an empty one

@@ -220,6 +220,6 @@ RULES: Final[dict[type, Rule]] = {
     platforms.AksSchedulerSpec: redact_aks_scheduler,
     karpenter.NodeClaimTemplate: _clear_template_identity,
     karpenter.NodeClaimRequirement: _node_claim_requirement,
-    ObjectNames: lambda names, _: replace(names, managed_by_helm={}, helm_owners={}),
+    ObjectNames: lambda names, _: replace(names, managed_by_helm={}, helm_owners={}, foreign_keys={}),
 }
 """The rule for each type that needs more than `field_policy.FIELD_RULES`."""
