@@ -335,7 +335,7 @@ class ReplacementCheck:
 
 def unfinished_move(result: SimulationResult) -> PoolProblem | None:
     """Return what a simulated move leaves undone."""
-    if pods := result.simulator.newly_unscheduled:
+    if pods := [*result.simulator.newly_unscheduled, *result.still_awaited]:
         return PoolProblem(describe_unscheduled(pods), pods, scarce=tuple(_scarce_resources(result, pods)))
     return PoolProblem(result.obstacle) if result.stuck_rollouts else None
 
