@@ -170,7 +170,7 @@ class Definitions(Struct, frozen=True, dict=True):
         merge = self.merge_of(change)
         if merge is None or not isinstance(change, JsonPatch):
             return [change]
-        parts = group_pairs((merge.kept_field_at(each["path"]) is None, each) for each in change.operations)
+        parts = group_pairs((merge.live_path_of(each) is None, each) for each in change.operations)
         if len(parts) < 2:
             return [change]
         return [JsonPatch(change.reference, tuple(parts[is_written]), change.rollout) for is_written in (False, True)]

@@ -61,8 +61,13 @@ def _simulated_losses(changes: Sequence[Change], definitions: Definitions) -> fr
         session=session,
     )
     if losses and edited:
+        in_release = [key for key in restarted if definitions.file_of(Reference(*key))]
         losses -= losses_of_changes(
-            definitions.cluster, namespaces, manifests=[old for old, _ in edited], session=session
+            definitions.cluster,
+            namespaces,
+            manifests=[old for old, _ in edited],
+            restarted=in_release,
+            session=session,
         )
     return losses
 

@@ -27,7 +27,7 @@ from kschedctl.objects.digests.template_digest import CONTAINER_LISTS, RESTARTED
 from kschedctl.objects.manifest_spec import ManifestPodSpec, pod_spec_of, with_dry_run_of, with_pod_spec
 from kschedctl.objects.meta import FieldOwnership, TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.patches.json_patch import Operation, apply_patch
+from kschedctl.objects.patches.json_patch import Operation
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.products.appliers import Applier
@@ -262,8 +262,7 @@ def with_new_manifest(
         edit = merge_documents(manifest, written, edit.live, edit.history)
         return replace(release, edits={**release.edits, key: edit})
     merge = release.merges[key]
-    live = apply_patch(merge.live, live_patch)
-    new_merge = merge_documents(manifest, written, live, merge.history)
+    new_merge = merge_documents(manifest, written, merge.patched_live(live_patch), merge.history)
     return with_results(release, {key: replace(new_merge, other_tools=merge.other_tools)})
 
 

@@ -98,6 +98,33 @@ def test_change_to_recreate_is_decided_by_the_merge(tool, blockers):
     assert codes_of(report, "blocker", "unknown") == blockers
 
 
+def switch_to_recreate(command, rolling_update):
+    live = patched(deployed(PAIR, "server-side"), spec={"strategy": {"type": "RollingUpdate", **rolling_update}})
+    return case_of(command, live, [patched(PAIR, spec={"strategy": {"type": "Recreate"}})])
+
+
+ROLLING = {"rollingUpdate": {"maxSurge": "25%", "maxUnavailable": "25%"}}
+
+
+@pytest.mark.parametrize("command", ["gate", "simulate"])
+def test_patch_of_a_live_default_also_sets_what_would_bring_it_back(command):
+    case = switch_to_recreate(command, ROLLING)
+
+    fix = case.run().report["fixes"][0]
+
+    [shell_command] = fix["changes"][0]["commands"]
+    assert '{"spec":{"strategy":{"type":"Recreate","rollingUpdate":null}}}' in shell_command
+    assert (fix["proof"], fix["steps"][0]["losses"], with_fix(case, fix)["verdict"]) == ("passes", [], "yes")
+
+
+def test_api_server_fills_in_a_removed_default_again():
+    removal = {"object": "shop/Deployment/web", "patch": [{"op": "remove", "path": "/spec/strategy/rollingUpdate"}]}
+
+    report = with_fix(switch_to_recreate("gate", ROLLING), {"changes": [{"entry": {"json-patch": removal}}]})
+
+    assert codes_of(report, "blocker") == {"apply-rejected"}
+
+
 def autoscaler():
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
     spec = {"scaleTargetRef": target, "minReplicas": 2, "maxReplicas": 2}

@@ -21,7 +21,7 @@ from kschedctl.control_plane.workloads.merge.repeated_keys import SPREAD_CONSTRA
 from kschedctl.objects.digests.template_digest import normalized
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.patches.json_patch import Operation, pointer, value_at
+from kschedctl.objects.patches.json_patch import Operation, apply_patch, pointer, replace_op, value_at
 from kschedctl.objects.patches.keyed_paths import KeyedPath, Token, field_name, members_of, patched_member
 from kschedctl.sources.parsing.line_map import FieldPath
 
@@ -106,6 +106,56 @@ class Merge(Struct, frozen=True):
         """Return the kept field that a JSON Pointer into the merged object leads to, or into."""
         return next((field for field in self.kept if f"{path}/".startswith(f"{pointer(*field.path)}/")), None)
 
+    def live_path_of(self, operation: Operation) -> str | None:
+        """Return where an operation on the merged object takes effect in the live one. None if it edits the manifest.
+
+        That is within a kept field, or in a parent of one that the operation gives the manifest's own content.
+        """
+        path = operation["path"]
+        if field := self.kept_field_at(path):
+            return f"{pointer(*field.live_path)}{path.removeprefix(pointer(*field.path))}"
+        child = next((field for field in self.kept if pointer(*field.path[:-1]) == path), None)
+        if child and operation["op"] == "replace" and operation["value"] == value_at(self.written, path):
+            return pointer(*child.live_path[:-1])
+        return None
+
+    def patched_live(self, operations: Sequence[Operation]) -> Any:
+        """Return the live fields as the API server stores them after a patch. It fills in a removed default again.
+
+        Raises:
+            LookupError: A path does not exist.
+        """
+        live = apply_patch(self.live, operations)
+        stored = stored_form(
+            {"apiVersion": self.written["apiVersion"], "kind": self.written["kind"], "metadata": {}} | live
+        )
+        patched_paths = tuple(f"{operation['path']}/" for operation in operations)
+        for path in (pointer(*field.live_path) for field in self.kept):
+            is_removed = f"{path}/".startswith(patched_paths) and value_at(live, path) is None
+            if is_removed and (default := value_at(stored, path)):
+                live = apply_patch(live, [{"op": "add", "path": path, "value": default}])
+        return live
+
+    def lasting(self, operation: Operation) -> Operation:
+        """Widen the removal of a kept field that would return as a default, as `rollingUpdate` does beside its type.
+
+        The live object then gets the manifest's content for the parent, which is what the apply is about to write.
+        """
+        field = self.kept_field_at(operation["path"])
+        if field is None or operation["op"] != "remove" or operation["path"] != pointer(*field.path):
+            return operation
+        content = value_at(self.written, pointer(*field.path[:-1]))
+        has_siblings = any(
+            other is not field and other.path[: len(field.path) - 1] == field.path[:-1] for other in self.kept
+        )
+        if not isinstance(content, dict) or has_siblings:
+            return operation
+
+        def removes(attempt: Operation) -> bool:
+            return value_at(self.patched_live(self.split([attempt])[1]), pointer(*field.live_path)) is None
+
+        return next(filter(removes, (operation, replace_op(content, *field.path[:-1]))), operation)
+
     def split(self, operations: Sequence[Operation]) -> tuple[list[Operation], list[Operation]]:
         """Turn a patch of the merged object into one of the manifest and one of the live object.
 
@@ -114,8 +164,7 @@ class Merge(Struct, frozen=True):
         for_manifest: list[Operation] = []
         for_live: list[Operation] = []
         for operation in operations:
-            if field := self.kept_field_at(operation["path"]):
-                path = pointer(*field.live_path) + operation["path"].removeprefix(pointer(*field.path))
+            if path := self.live_path_of(operation):
                 for_live.append({**operation, "path": path})
             elif self.dropped_replicas and (operation["op"], operation["path"]) == ("replace", pointer(*REPLICAS)):
                 for_manifest.append({**operation, "op": "add"})

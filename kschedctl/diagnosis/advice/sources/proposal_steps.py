@@ -91,6 +91,8 @@ def step_of_proposal(proposal: Proposal, definitions: Definitions, earlier: Step
         )
         if not operations:
             return None
+        if merge := definitions.release.merges.get(key):
+            operations = list(map(merge.lasting, operations))
         live_object = None if definitions.file_of(target) else definitions.live_object(target)
         if isinstance(live_object, Job | Pod) and not proposal.is_test_only:
             return None  # It would have to be recreated, and lose its progress.
