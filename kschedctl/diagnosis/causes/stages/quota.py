@@ -8,7 +8,6 @@ rollout, or the defaults of a LimitRange.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import product
 from typing import TYPE_CHECKING, Self
 
 from msgspec.structs import replace
@@ -29,7 +28,7 @@ from kschedctl.control_plane.workloads.deployment import resolve_fenceposts
 from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.diagnosis.causes.base import BlockedWorkload, FixOrder, Remark
 from kschedctl.diagnosis.causes.stages.admission import AdmissionDenied
-from kschedctl.diagnosis.causes.stages.default_limits import explicit_limit_advice
+from kschedctl.diagnosis.causes.stages.default_limits import charged_default, containers_phrase, explicit_limit_advice
 from kschedctl.diagnosis.causes.stages.quota_demand import QuotaDemand, limits_exceeded_at_peak, quota_demand
 from kschedctl.diagnosis.causes.stages.surplus_replicas import surplus_remark, surplus_remark_in
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
@@ -41,7 +40,7 @@ from kschedctl.objects.pods.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.reporting.report_object import Setting
 from kschedctl.objects.reporting.wording import Wording, describe_command
-from kschedctl.objects.text.phrases import as_sentence, format_names, lower_first, plural
+from kschedctl.objects.text.phrases import as_sentence, lower_first, plural
 from kschedctl.objects.text.units import format_distinct_amounts, format_quantity
 from kschedctl.products.sidecar_injectors import injector_of
 from kschedctl.simulation.pods.tracked_pod import PodOrigin, quota_blocked_pods
@@ -485,27 +484,11 @@ def defaults_text(quota_entries: Sequence[str], spec: PodSpec, limit_ranges: Seq
 
     For example: "LimitRange shop/defaults gives container app limits.cpu: 2 by default".
     """
-    items = [
-        (limit_range, item)
-        for limit_range in limit_ranges
-        for item in limit_range.spec.limits
-        if item.type == "Container"
-    ]
     defaults: dict[str, list[str]] = {}
-    for name, (limit_range, item) in product(quota_entries, items):
-        resource = name.removeprefix("limits.").removeprefix("requests.")
-        is_limit = name.startswith("limits.")
-        default = (item.default if is_limit else {**item.default, **item.default_request}).get(resource)
-        unset = [
-            container.name
-            for container in spec.containers
-            if resource not in container.resources.limits
-            and (is_limit or resource not in container.resources.requests)
-        ]
-        if default is not None and unset:
-            containers = f"each of containers {format_names(unset)}" if len(unset) > 1 else f"container {unset[0]}"
-            source = f"LimitRange {limit_range.full_name} gives {containers}"
-            defaults.setdefault(source, []).append(f"{name}: {default}")
+    for name in quota_entries:
+        if default := charged_default(name, spec, limit_ranges):
+            source = f"LimitRange {default.limit_range.full_name} gives {containers_phrase(default.containers, spec)}"
+            defaults.setdefault(source, []).append(f"{name}: {default.amount}")
     return next((f"{source} {' and '.join(values)} by default" for source, values in defaults.items()), "")
 
 
