@@ -15,7 +15,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.advice.best_effort import candidate_errors
+from kschedctl.diagnosis.advice.definitions import change_target
 from kschedctl.diagnosis.advice.fix import FixReach
 from kschedctl.diagnosis.advice.harms import with_observed_harms
 from kschedctl.diagnosis.advice.question import NOT_ASKED, FailedSimulation, Failures, FixOutcome
@@ -33,7 +35,9 @@ from kschedctl.diagnosis.advice.trials import MAX_CYCLES, RUNS_FOR_ORDERS, Trial
 from kschedctl.diagnosis.causes.steps.description import highest_risk
 from kschedctl.diagnosis.causes.steps.kinds import NODE_KINDS, FixKind, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps, changes_of
-from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.simulation.pods.tracked_pod import PodOrigin
+from kschedctl.whatif.changes.changes import AddNode, Scale
+from kschedctl.whatif.changes.object_changes import JsonPatch
 
 _MAX_ROUNDS: Final = 12
 _MAX_ASKS_FOR_FEWER_STEPS: Final = 4
@@ -91,6 +95,25 @@ class DraftBuilder:
         for source in self.sources_for(failures):
             yield from ((source, steps) for steps in self.proposals(source, failures))
 
+    def _burdens_bystander(self, failures: Failures, new_steps: Steps) -> bool:
+        """Return whether further steps edit a healthy workload outside the release, to make room for earlier ones.
+
+        A pod that the question displaces needs room anyway, even if it took an earlier step to get that far.
+        """
+        targets = (change_target(change) for change in changes_of(new_steps) if isinstance(change, JsonPatch | Scale))
+        definitions = failures.definitions
+        live = (target.key for target in targets if target and definitions.file_of(target) is None)
+        edited = {key for key in live if definitions.cluster.ownership.workload(key)}
+        helped = frozenset[WorkloadKey]().union(*(step.workloads for step in new_steps))
+        displaced = {pod.workload for pod in failures.pods if pod.origin is PodOrigin.DISPLACED}
+        if not (edited and helped) or helped & displaced:
+            return False
+        without_steps = self.trials.attempt(failures.simulations, ())
+        if without_steps is None or helped & without_steps.blocked:
+            return False
+        earlier = {target.key for target in map(change_target, changes_of(failures.steps)) if target}
+        return bool(edited - earlier - without_steps.blocked)
+
     def _extended(self, failures: Failures, first_source: StepSource | None) -> Steps:
         """Return the steps so far plus the first proposal that makes progress, or an empty tuple if none does.
 
@@ -98,6 +121,8 @@ class DraftBuilder:
         """
         harmful_trial: Failures | None = None
         for source, new_steps in self._further_proposals(failures, first_source):
+            if self._burdens_bystander(failures, new_steps):
+                continue
             if (trial := self.progress(source, failures, new_steps)) is None:
                 continue
             if not is_harmless(trial.steps[-len(new_steps) :]):

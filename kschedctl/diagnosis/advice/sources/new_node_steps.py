@@ -68,6 +68,18 @@ def node_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         yield from _fewest_nodes(trials, failures, [replace(node_type, zones=zones) for node_type in node_types])
 
 
+def spare_node_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Propose one more of a fix's new nodes, if other pods fill those before their DaemonSet pods arrive.
+
+    The planner finds nothing for such a pod, because it can use no other node.
+    """
+    additions = [change for step in failures.steps if not step.text for change in step.changes]
+    if failures.pods and all(pod.origin is PodOrigin.DAEMON for pod in failures.pods):
+        for addition in [change for change in additions if isinstance(change, AddNode)][-1:]:
+            changes = (replace_change(addition, count=1),)
+            yield (ChangeStep(FixKind.NEW_NODE, changes=changes, purpose="the DaemonSet pods of the new nodes"),)
+
+
 def _planned_types(spec: SimulationSpec) -> list[NodeType]:
     """Return the node types that the user's own changes add, such as those of a saved plan.
 

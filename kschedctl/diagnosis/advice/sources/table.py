@@ -15,7 +15,8 @@ from kschedctl.diagnosis.advice.sources.anti_affinity_steps import job_label_ste
 from kschedctl.diagnosis.advice.sources.cause_steps import cause_steps, quota_holder_steps
 from kschedctl.diagnosis.advice.sources.limit_range_steps import limit_range_steps
 from kschedctl.diagnosis.advice.sources.neighbor_steps import neighbor_request_steps, repelling_rule_steps
-from kschedctl.diagnosis.advice.sources.new_node_steps import headroom_steps, node_steps
+from kschedctl.diagnosis.advice.sources.new_node_steps import headroom_steps, node_steps, spare_node_steps
+from kschedctl.diagnosis.advice.sources.own_limit_steps import own_limit_steps
 from kschedctl.diagnosis.advice.sources.pdb_steps import overlap_steps, pdb_steps
 from kschedctl.diagnosis.advice.sources.pool_size_steps import pool_size_steps
 from kschedctl.diagnosis.advice.sources.proposal_steps import proposal_steps
@@ -75,6 +76,7 @@ SOURCES: Final = (
     StepSource(request_steps, FixKind.REQUEST),
     StepSource(restored_default_steps, FixKind.REVERT),
     StepSource(quota_steps, FixKind.QUOTA),
+    StepSource(own_limit_steps, FixKind.SETTING, has_alternatives=True, is_per_workload=True),
     StepSource(quota_holder_steps, FixKind.SETTING, has_alternatives=True),
     StepSource(limit_range_steps, FixKind.QUOTA, has_alternatives=True),
     StepSource(stale_pod_steps, FixKind.MOVE),
@@ -92,6 +94,7 @@ SOURCES: Final = (
     StepSource(deadlock_steps, FixKind.ROLLOUT),
     StepSource(pool_size_steps, FixKind.NEW_NODE),
     StepSource(node_steps, FixKind.NEW_NODE),
+    StepSource(spare_node_steps, FixKind.NEW_NODE),
     StepSource(preemptor_steps, FixKind.REQUEST),
     StepSource(preferred_rule_steps, FixKind.AFFINITY_DROP),
     StepSource(undo_steps, FixKind.UNDO),
