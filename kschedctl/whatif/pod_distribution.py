@@ -15,7 +15,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, includes_node
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.constraints import PodAffinityTerm, TopologySpreadConstraint
 from kschedctl.objects.node import Node
@@ -60,6 +60,10 @@ class SpreadSetting(Struct, frozen=True):
         """Return whether the rule counts a pod."""
         selector = self.selector
         return selector is not None and selector.matches(pod.metadata.labels)
+
+    def counts_node(self, pod: Pod, node: Node) -> bool:
+        """Return whether the scheduler counts a node when it applies the rule to a pod."""
+        return not isinstance(self.term, TopologySpreadConstraint) or includes_node(self.term, pod.spec, node)
 
 
 class PodDistribution(Struct, frozen=True):
@@ -166,9 +170,11 @@ def _distributions(store: Store, pods: Sequence[Pod]) -> Iterator[PodDistributio
     for rule in spread_rules(sample):
         if counted_pods := _counted_pods(store, rule, pods):
             topology_key = _meant_key(rule.term.topology_key, store.nodes)
-            ruled_keys.add(topology_key)
-            workloads = frozenset(map(store.workload_of, counted_pods))
-            yield replace(_distribution(topology_key, nodes, counted_pods, rule), workloads=workloads)
+            counted_nodes = [node for node in nodes if rule.counts_node(sample, node)]
+            distribution = _distribution(topology_key, counted_nodes, counted_pods, rule)
+            if len(distribution.counts) > 1:  # One domain has no skew, but the pods may still crowd into it.
+                ruled_keys.add(topology_key)
+                yield replace(distribution, workloads=frozenset(map(store.workload_of, counted_pods)))
     for topology_key in _DEFAULT_MAX_SKEW:
         if topology_key not in ruled_keys and not has_pod_affinity(sample):
             yield _distribution(topology_key, nodes, pods, None)

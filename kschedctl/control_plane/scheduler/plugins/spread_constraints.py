@@ -27,8 +27,10 @@ from kschedctl.control_plane.scheduler.framework.plugin import PluginContext
 from kschedctl.control_plane.scheduler.plugins.default_selector import default_selector
 from kschedctl.control_plane.scheduler.plugins.node_affinity import required_node_mask
 from kschedctl.objects.constraints import TopologySpreadConstraint
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pods.tolerations import is_tolerated
-from kschedctl.objects.selectors import Requirement, Selector, parse_label_selector
+from kschedctl.objects.selectors import Requirement, Selector, matches_required_node_affinity, parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 
 DO_NOT_SCHEDULE: Final = "DoNotSchedule"
@@ -78,6 +80,14 @@ class SpreadConstraint(Struct, frozen=True):
             return dict.fromkeys(cluster.pods.classes.matching_indexes(selector, (namespace,), first_class), 1)
 
         return cluster.counts.count(("spread", namespace, selector), class_weights, live_only=True)
+
+
+def includes_node(constraint: TopologySpreadConstraint, spec: PodSpec, node: Node) -> bool:
+    """Follow `matchNodeInclusionPolicies` for one node. `SpreadConstraint.included_nodes` has the result for all."""
+    if constraint.node_affinity_policy != "Ignore" and not matches_required_node_affinity(spec, node):
+        return False
+    taints = (taint for taint in node.spec.taints if taint.is_hard and constraint.node_taints_policy == "Honor")
+    return all(is_tolerated(spec.tolerations, taint, allow_comparison=True) for taint in taints)
 
 
 class FilterTopology(Struct, frozen=True, eq=False):
