@@ -399,6 +399,10 @@ class ScaleUpReport(ReportObject, frozen=True, kw_only=True):
     count_range: Annotated[
         list[int], doc("The fewest and the most new nodes in the orders of events that were tried. Empty if equal.")
     ] = []
+    helps: Annotated[
+        list[str], doc("The workloads that get pods on the new nodes, and then lack none. DaemonSets are left out.")
+    ] = []
+    remaining: Annotated[list[str], doc("The workloads that get pods on the new nodes, and still lack some.")] = []
 
     @property
     def count(self) -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from kschedctl.diagnosis.causes.base import BlockCause
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.shared.diagnosis.blocked import blocked_pods
 from kschedctl.operations.shared.inputs.inspectors import inspector
@@ -19,12 +20,25 @@ def with_preemption_causes(
     cluster = baseline.cluster
     options = replace(baseline.inputs(baseline.release).options, preemption=False)
     trial = simulate(cluster.session, options, result.spec, inspector=inspector(cluster, head_of(cluster)))
-    reasons = {entry.workload: entry.cause.text() for entry in blocked_pods(trial.pending) if entry.reasons}
+    causes = {entry.workload: entry.cause for entry in blocked_pods(trial.pending) if entry.reasons}
+    workloads = {pod.name: pod.workload for pod in result.tasks if pod.workload.kind != "DaemonSet"}
+    # DaemonSets, and workloads that preempt only their own pods, have advice that asks for no node.
+    displace_others = {key for each in result.evictions if (key := workloads.get(each.preemptor)) != each.workload}
 
     def explained(violation: Violation) -> Violation:
-        if violation.wording is None or violation.workload not in reasons:
+        if violation.wording is None or violation.workload is None or violation.workload not in causes:
             return violation
-        reason = f"{violation.wording.reason}: {reasons[violation.workload]}"
-        return replace(violation, wording=replace(violation.wording, reason=reason))
+        cause = causes[violation.workload]
+        reason = f"{violation.wording.reason}: {cause.text()}"
+        advice = violation.wording.advice
+        if violation.workload in displace_others and not _advises_new_node(cause):
+            advice = f"{cause.advice()}. Or check that {violation.workload.full_name} needs its PriorityClass"
+        return replace(violation, wording=replace(violation.wording, reason=reason, advice=advice))
 
     return replace(outcome, findings=tuple(map(explained, outcome.findings)))
+
+
+def _advises_new_node(cause: BlockCause) -> bool:
+    """Return whether the diagnosis agrees with the usual advice. Unlike that, its own has been tried."""
+    adds_node = any(part.action.adds_node for part in cause.advice_parts()) and not cause.revised_hint
+    return adds_node or not cause.advice()

@@ -8,6 +8,7 @@ from typing import Final
 from kschedctl.control_plane.autoscaling.results import pool_title
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.text.phrases import format_names, plural
+from kschedctl.reports.fixes.model import without_kind
 from kschedctl.reports.layout.document import labeled_lines
 from kschedctl.reports.model import ClusterSummary, NewNodeGroup, NoNodeGroup, ScaleUpReport
 from kschedctl.reports.wording.prices import format_price
@@ -41,8 +42,16 @@ def too_few_nodes(report: ScaleUpReport) -> str:
     if report.verdict == "unknown":
         clause += ", and possibly more"
     elif report.no_node or not report.counted:
-        clause += ", which is not enough"
+        clause += _effect(report)
     return f"{clause[0].upper()}{clause[1:]}."
+
+
+def _effect(report: ScaleUpReport) -> str:
+    """Nodes are too few only for the workloads that they are for, or if a limit keeps further ones from starting."""
+    is_limited = any(reason.limits for group in report.no_node for reason in group.reasons)
+    if report.remaining or is_limited or not report.helps:
+        return ", which is not enough"
+    return f" for {format_names(list(map(without_kind, report.helps)), 2)}"
 
 
 def with_new_nodes(verdict: str, cluster: ClusterSummary) -> str:
@@ -60,7 +69,7 @@ def scale_up_clause(report: ScaleUpReport) -> str:
     clause = adds_nodes(report)
     if report.verdict == "unknown":
         return f"{clause}, and possibly more"
-    return clause if report.counted else f"{clause}, which is not enough"
+    return clause if report.counted else f"{clause}{_effect(report)}"
 
 
 def _no_node_clause(report: ScaleUpReport) -> str:

@@ -162,6 +162,8 @@ class AskedPods(Struct, frozen=True, dict=True):
         return [*cluster.summary.caveats, *self._findings(result, self.release)]
 
     def _findings(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
+        """A rival takes capacity, but a doubt about one that stays pending is none about the answer."""
+        result = result.without(frozenset(self.rivals)) if self.rivals else result
         return self.cluster.caveats(SettledCluster(self.cluster.input, result, release))
 
     def _own_findings(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
