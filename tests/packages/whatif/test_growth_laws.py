@@ -128,12 +128,14 @@ def test_pool_has_room_in_the_month_of_its_date_and_not_in_the_next(seed):
     pools = Case(f"capacity --orders 1 --rate {rate}%", cluster).report()["pools"]
 
     def has_room(pool, month):
-        report = gate({"growth": f"{growth_after(month, rate):.2f}%"}, cluster, options="--orders 1").report()
-        pending = {entry["workload"]["name"] for entry in report["blocked"] if entry["stage"] == "schedule"}
-        return pending.isdisjoint(own.name for own in services if own.pool == pool)
+        """A gate gives a workload only one cause, so a quota could hide a pod that lacks a node."""
+        report = Case(f"simulate --orders 1 --grow {growth_after(month, rate):.2f}%", cluster).report()
+        workloads = (own for group in report["pending"] for own in (group["workload"], *group["otherWorkloads"]))
+        pending = {workload.rpartition("/")[2] for workload in workloads}
+        return pending.isdisjoint(own.name for own in services if set(own.hosts) & set(pool["nodeNames"]))
 
     for pool in pools:
         date = pool["runway"] and pool["runway"]["full"]
         if date and date["months"] is not None and not date["estimated"]:
-            assert has_room(pool["pool"], date["months"])
-            assert date["atLeast"] or not has_room(pool["pool"], date["months"] + 1)
+            assert has_room(pool, date["months"])
+            assert date["atLeast"] or not has_room(pool, date["months"] + 1)
