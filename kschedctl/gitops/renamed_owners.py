@@ -25,7 +25,7 @@ def renamed_owners(base: Checkout, head: Checkout) -> Iterator[tuple[str, str]]:
 def _may_read_own_name(resource: Object) -> bool:
     """An Application names its Helm release by default. A HelmRelease is uninstalled, or else it was suspended."""
     if resource["kind"] != "Application":
-        return resource["kind"] != "Kustomization"
+        return key_of(resource)[1] != "Kustomization"
     sources = get(resource, "spec.sources") or [get(resource, "spec.source")]
     if not isinstance(sources, list) or "ARGOCD_APP_NAME" in str(sources):
         return True
