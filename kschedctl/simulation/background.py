@@ -36,6 +36,7 @@ class Background(Struct, frozen=True):
         workloads: The workloads that are background as a whole, with the replicas that wait for their pending pods.
         beyond_help: The pods that no new node helps, as `namespace/name`. A workload with only those does not grow.
         scale_up_namespaces: If set, a background pod elsewhere gets a new node only if another pod needs one too.
+        unawaited: The workloads whose background pods are treated so in those namespaces too.
         is_for_change: Whether the question is about a change, even if it leaves out no workload.
         outside_subject: The pods that `subject` leaves out in one simulation; see `among`.
         scheduled_today: The pods that get a node without that simulation's changes. They count if they then get none.
@@ -46,6 +47,7 @@ class Background(Struct, frozen=True):
     workloads: frozenset[WorkloadKey] = frozenset()
     beyond_help: frozenset[str] = frozenset()
     scale_up_namespaces: frozenset[str] | None = None
+    unawaited: frozenset[WorkloadKey] = frozenset()
     is_for_change: bool = False
     outside_subject: frozenset[str] = frozenset()
     scheduled_today: frozenset[str] = frozenset()
@@ -73,7 +75,8 @@ class Background(Struct, frozen=True):
     def starts_scale_up(self, pod: _Task) -> bool:
         """Return whether an autoscaler acts for a pod alone. If not, the answer rests on no assumption about it."""
         namespaces = self.scale_up_namespaces
-        return namespaces is None or pod.pod.namespace in namespaces or not self.includes(pod)
+        is_awaited = namespaces is None or (pod.pod.namespace in namespaces and pod.workload not in self.unawaited)
+        return is_awaited or not self.includes(pod)
 
 
 NO_BACKGROUND: Final = Background()

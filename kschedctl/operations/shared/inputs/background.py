@@ -63,7 +63,13 @@ def for_scenario(prepared: PreparedSimulation, expectations: Expectations, base:
     references = () if isinstance(expectations.schedulable, str) else expectations.schedulable
     named = _named_workloads(references, prepared.cluster.records)
     subject = _keys([*prepared.release.objects, *base]) - abandoned
-    return Background(subject.union(_keys(prepared.release.restarted), named), scale_up_namespaces=namespaces)
+    subject = subject.union(_keys(prepared.release.restarted), named)
+    if namespaces is None or expectations.evicts_pods:  # a PDB waits even for a forgotten pod
+        return Background(subject, scale_up_namespaces=namespaces)
+    unawaited = forgotten_workloads(prepared.cluster.records) if prepared.cluster.autoscales else frozenset()
+    # The manifest of a bare pod takes the place of the pending one, and would count as a new pod.
+    bare_pods = frozenset(key for key in abandoned - subject if key.kind == "Pod")
+    return Background(subject, bare_pods, scale_up_namespaces=namespaces, unawaited=unawaited)
 
 
 def for_drain(prepared: PreparedSimulation) -> Background:
@@ -142,18 +148,17 @@ def _outside_release(prepared: PreparedSimulation, scale_up_namespaces: frozense
 
 
 def _abandoned_in_both_revisions(prepared: PreparedSimulation) -> frozenset[WorkloadKey]:
-    """Return the forgotten workloads that a change leaves as they are deployed. Helm would wait even for those."""
+    """Return the forgotten workloads that both revisions have alike. Helm would wait even for those."""
     release = prepared.release
     cluster = prepared.cluster
     if not (forgotten := forgotten_workloads(cluster.records) & _keys(release.objects)):
         return frozenset()
     from kschedctl.whatif.base_revision import keys_as_in_base  # only a gate needs them
-    from kschedctl.whatif.live_revision import deployed_keys
     from kschedctl.whatif.scenarios.release_scope import ReleaseScope
 
     if ReleaseScope(release, (), set(forgotten), cluster.objects).is_helm:
         return frozenset()
-    return forgotten & keys_as_in_base(release) & deployed_keys(release, cluster.records.store)
+    return forgotten & keys_as_in_base(release)
 
 
 def _keys(objects: Iterable[TopLevel]) -> frozenset[WorkloadKey]:
