@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from itertools import islice
@@ -38,6 +39,8 @@ from kschedctl.gitops.tracing.source import Renderings, Source
 
 _MAX_MARKERS: Final = 60
 _MAX_MARKER_RENDERINGS: Final = 5
+_MAX_RENDERINGS_FOR_SCOPE: Final = 24
+"""For the amounts that a user asks to edit. That isolates one refused marker among thousands."""
 """For one value. More than one is needed only if a marker breaks the application."""
 
 
@@ -87,18 +90,22 @@ class Tracer:
         scope = self._scope or AmountScope.of_all(self.files, self.objects)
         amounts = written_amounts(self.files, self.objects, scope)
         effects: dict[TextEdit, list[Field]] = {}
-        groups = [list(range(len(amounts)))] if amounts else []
-        lost_keys = set(self.objects)
-        for group in islice(groups, _MAX_MARKER_RENDERINGS):
+        groups = deque([list(range(len(amounts)))])
+        open_fields = set(scope.fields)
+        renderings_left = _MAX_RENDERINGS_FOR_SCOPE if self._scope else _MAX_MARKER_RENDERINGS
+        while groups and renderings_left:
+            open_values = {str(field.value_in(self.objects)) for field in open_fields}
+            if not (group := [number for number in groups.popleft() if amounts[number].text in open_values]):
+                continue
+            renderings_left -= 1
             marked = self.render([amounts[n]._replace(text=marker(n, unit_of(amounts[n].text))) for n in group])
             for number, fields in marked_fields(self.objects, marked).items():
                 if number in group:
                     effects[amounts[number]] = list(dict.fromkeys([*effects.get(amounts[number], ()), *fields]))
-            # A marker may break an application, as `timeout: 5m` can. A generated ConfigMap only gets a new name.
-            lost_keys = {key for key in lost_keys if key not in marked and "spec" in self.objects[key]}
-            if not lost_keys:
-                break
-            groups += halves([number for number in group if amounts[number] not in effects])
+                    open_fields.difference_update(fields)
+            # A marker may break an application, as `timeout: 5m` can, and with it all that it creates.
+            if any(field.key not in marked for field in open_fields):
+                groups += halves([number for number in group if amounts[number] not in effects])
         return effects
 
     @cached_property

@@ -79,13 +79,37 @@ def test_source_is_edited_unless_another_environment_has_it(source, name, path, 
         ("prod.yaml", "mkdocs.yml", "site_name: Shop\n", True),
         ("prod.yaml", ".github/workflows/ci.yaml", "name: CI\nenv: {}\njobs: {}\n", True),
         ("prod.yaml", "root/ci/test-values.yaml", "env: test\n", True),
+        ("prod.yaml", "tests/fixtures/values.yaml", "env: test\n", True),
+        ("examples/prod.yaml", "examples/staging.yaml", "env: test\n", False),
     ],
-    ids=["next to it", "elsewhere", "only the other", "no values", "one equal key", "chart-testing"],
+    ids=[
+        "next to it",
+        "elsewhere",
+        "only the other",
+        "no values",
+        "one equal key",
+        "chart-testing",
+        "fixture",
+        "both samples",
+    ],
 )
 def test_other_values_are_found_by_their_place_and_keys(own, other, text, is_edited):
     files = parent(application()) | {"apps/web.yaml": WEB, other: text} | ({own: "env: prod\n"} if own else {})
 
     assert edited_files(files, f"root --values {own}" if own else "root") == ["apps/web.yaml"] * is_edited
+
+
+@pytest.mark.parametrize("position", [0, 20, 40])
+def test_line_is_found_although_the_parent_refuses_a_marker(position):
+    values = [f"a{index}: 100m\n" for index in range(41)]
+    guard = f'{{{{ if ne .Values.a{position} "100m" }}}}{{{{ fail "fixed" }}}}{{{{ end }}}}'
+    root = parent(application({"path": "zone"})) | {
+        "root/values.yaml": "".join(values),
+        "root/templates/guard.yaml": guard,
+    }
+    chart = within("zone", CHART) | {"zone/values.yaml": "", "zone/templates/web.yaml": WEB}
+
+    assert edited_files(root | chart, "root") == ["zone/templates/web.yaml"]
 
 
 def bootstrap(**helm):
