@@ -37,7 +37,7 @@ class RecordedRefusals(Struct, frozen=True):
 
 
 def _has_refusals(objects: Sequence[TopLevel]) -> bool:
-    controllers = (*objects_of(objects, Deployment), *objects_of(objects, ReplicaSet))
+    controllers: list[Deployment | ReplicaSet] = [*objects_of(objects, Deployment), *objects_of(objects, ReplicaSet)]
     conditions = (condition for controller in controllers for condition in controller.status.conditions)
     return any(record.reason == "FailedCreate" for record in chain(objects_of(objects, CoreEvent), conditions))
 
