@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -31,6 +32,7 @@ from kschedctl.whatif.scenarios.loss_orders import with_other_orders
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.scenario import Scenario
 from kschedctl.whatif.scenarios.values import Expectations, PoolHeadroom
+from kschedctl.whatif.scenarios.worst_ties import worst_ties
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.stalled_rollouts import simulate_and_resume
 
@@ -43,7 +45,7 @@ def scenario_advice(scenario: Scenario, baseline: Baseline, evaluation: Evaluati
     excused = evaluation.verdict.excused_caveats
     cluster = baseline.cluster
     expectations = baseline.expectations
-    main = Question(simulate_and_resume)
+    main = Question(simulate_and_resume, worst_ties=partial(worst_ties, expectations, outcomes))
     prepared = PreparedSimulation(cluster, baseline.question, baseline.release)
 
     def caveats_of(result: SimulationResult, release: ManifestSet) -> list[Caveat]:
