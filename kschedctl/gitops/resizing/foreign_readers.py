@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 from kschedctl.gitops.checkout import Checkout
 from kschedctl.gitops.documents import (
     BlockText,
+    Key,
     Object,
     dump,
     get,
@@ -83,8 +84,25 @@ class ForeignReaders:
         for name, application in self._head.applications.items():
             if name not in selected:
                 reads = self._head.programs.names_read(application.reads, self._root)
+                reads -= self._own_manifests(reads) if not self._own_keys.isdisjoint(application.keys) else set()
                 readers = dict.fromkeys(reads, short_name(application.resource)) | readers
         return readers
+
+    @cached_property
+    def _own_keys(self) -> set[Key]:
+        """The Applications that name this cluster, whichever cluster has them. `in-cluster` depends on that."""
+        applications = self._head.selected_applications().values()
+        return {key_of(each.resource) for each in applications if each.destination not in ("", "in-cluster")}
+
+    def _own_manifests(self, names: Iterable[str]) -> set[str]:
+        """Return the files that define nothing but those Applications. A hub applies them on this cluster's behalf."""
+        own = {(kind, name) for _, kind, _, name in self._own_keys}
+        texts = {name: text for name in names if _DEPLOYS.search(text := self._text(name))}
+        return {
+            name
+            for name, text in texts.items()
+            if all((get(each, "kind"), get(each, "metadata.name")) in own for each in parse(text))
+        }
 
     @cached_property
     def environments_by_file(self) -> dict[str, str]:

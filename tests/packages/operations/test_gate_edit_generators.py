@@ -7,7 +7,15 @@ import pytest
 import yaml
 
 from tests.support.edit_cases import sizes
-from tests.support.gitops import NEEDS_HELM, URL, application, deployment, resource, write_pull_request
+from tests.support.gitops import (
+    NEEDS_HELM,
+    NEEDS_KUSTOMIZE,
+    URL,
+    application,
+    deployment,
+    resource,
+    write_pull_request,
+)
 from tests.support.repository_gate import WEB, gate, write_cluster
 
 pytestmark = [pytest.mark.needs("git"), pytest.mark.usefixtures("in_tmp_path")]
@@ -99,6 +107,22 @@ def test_parent_of_this_clusters_application_is_no_other_reader(parents, is_edit
     files = {"apps/web.yaml": WEB, "root/web.yaml": [application()]}
 
     assert edited_files(files | parents, "apps") == ["apps/web.yaml"] * is_edited
+
+
+def named(name, path):
+    obj = application({"path": path}, destination={"name": name, "namespace": "shop"})
+    return obj | {"metadata": {"name": name, "namespace": "argocd"}}
+
+
+@NEEDS_KUSTOMIZE
+@pytest.mark.parametrize("has_own_file", [True, False])
+def test_application_that_a_hub_applies_takes_the_override(has_own_file):
+    files = {"apps/web.yaml": WEB, "apps/kustomization.yaml": "resources: [web.yaml]\n"}
+    prod, test = named("prod", "apps"), named("test", "apps")
+    files |= {"root/root.yaml": [named("in-cluster", "root")], "root/prod.yaml": [prod, test]}
+    files |= {"root/prod.yaml": [prod], "root/test.yaml": [test]} if has_own_file else {}
+
+    assert edited_files(files, "root --destination prod") == ["root/prod.yaml"] * has_own_file
 
 
 @NEEDS_HELM
