@@ -12,8 +12,9 @@ from kschedctl.control_plane.admission.rejection import RuleViolation
 from kschedctl.control_plane.admission.tolerations import extended_resource_tolerations, with_default_tolerations
 from kschedctl.control_plane.apiserver.plugin import AdmissionPlugin
 from kschedctl.control_plane.apiserver.request import AdmissionRequest
+from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.pod import Pod, Toleration
+from kschedctl.objects.pod import Pod
 
 _ALLOWED: Final = "scheduler.alpha.kubernetes.io/tolerationsWhitelist"
 

@@ -297,8 +297,9 @@ def replicas_of_new_hpas(settled: SettledCluster) -> Iterator[Finding]:
         return
     autoscaled = bounds_by_target(result.api_state.loaded.all(HorizontalPodAutoscaler))
     for key, bounds in replica_bounds_by_workload(result.api_state).items():
-        is_first = isinstance(bounds.source, HorizontalPodAutoscaler) and key not in autoscaled
-        if is_first and (finding := _unfitting_replicas(key, bounds.source, result)):
+        if key in autoscaled or not isinstance(bounds.source, HorizontalPodAutoscaler):
+            continue
+        if finding := _unfitting_replicas(key, bounds.source, result):
             yield finding
 
 
