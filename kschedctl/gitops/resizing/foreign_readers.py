@@ -16,6 +16,7 @@ from itertools import chain
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
+from kschedctl.gitops.charts.package import mapping_in
 from kschedctl.gitops.checkout import Checkout
 from kschedctl.gitops.documents import (
     BlockText,
@@ -155,7 +156,8 @@ class ForeignReaders:
             elif (self._root / name).is_symlink():
                 starts += [] if self._is_harmless_link(path) else [_Start(name, [name])]
             elif not self._is_template_without_chart(path):
-                documents = filter(_DEPLOYS.search, split_documents(self._text(name)))
+                deploying = filter(_DEPLOYS.search, split_documents(self._text(name)))
+                documents = chain.from_iterable(map(_with_extra_objects_apart, deploying))
                 starts += (self._start(name, name, each) for each in documents if not self._is_environment(each))
         return starts
 
@@ -285,6 +287,20 @@ class ForeignReaders:
         for base in bases:
             path = os.path.normpath(os.path.join(base, pattern)).replace(os.sep, "/").lstrip("/")
             yield from sorted(matching(self._paths, path) if "*" in path else {path} & self._paths)
+
+
+def _with_extra_objects_apart(document: str) -> list[str]:
+    """Helm values may list whole resources, as those of Argo CD's chart do for a root Application."""
+    values = {} if re.search(r"(?m)^kind:", document) else mapping_in(document.encode())
+    entries = [entry for value in values.values() if isinstance(value, list) for entry in value]
+    resources = [entry for entry in entries if get(entry, "apiVersion") and get(entry, "kind") in _CHART_USERS]
+    if not resources:
+        return [document]
+    rest = {
+        key: [entry for entry in value if entry not in resources] if isinstance(value, list) else value
+        for key, value in values.items()
+    }
+    return [_text_of(each) for each in (*resources, rest)]
 
 
 def _deploys_once(start: _Start) -> bool:

@@ -109,6 +109,14 @@ def test_parent_of_this_clusters_application_is_no_other_reader(parents, is_edit
     assert edited_files(files | parents, "apps") == ["apps/web.yaml"] * is_edited
 
 
+@pytest.mark.parametrize(("other", "is_edited"), [("other", True), ("apps", False)])
+def test_applications_in_helm_values_count_one_by_one(other, is_edited):
+    values = yaml.safe_dump({"extraObjects": [application(), named("second", other)]})
+    files = {"apps/web.yaml": WEB, "other/api.yaml": [deployment("api")], "argo-cd.yaml": values}
+
+    assert edited_files(files, "apps") == ["apps/web.yaml"] * is_edited
+
+
 def named(name, path):
     obj = application({"path": path}, destination={"name": name, "namespace": "shop"})
     return obj | {"metadata": {"name": name, "namespace": "argocd"}}
