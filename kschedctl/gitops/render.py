@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from copy import copy
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,6 +18,7 @@ from kschedctl.gitops.deletions import OwnerDeletions
 from kschedctl.gitops.deployed_base import adjust_base
 from kschedctl.gitops.documents import Key, LocatedText, key_of, objects_in
 from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.flux.references import health_checked_dependencies
 from kschedctl.gitops.git_base import GitCheckout
 from kschedctl.gitops.omissions.omission import Omission, omission_texts
 from kschedctl.gitops.omissions.rules import omissions_in_files
@@ -261,6 +263,12 @@ def _differences(
         and application.versioned_inputs != base.applications[name].versioned_inputs
     }
     changed_names = [name for name in names if after.get(name) != before.get(name) or name in owners | versioned]
+    # The gate needs an unchanged dependency's resource to see that a live workload keeps it from becoming ready.
+    for name in (name for name in changed_names if name in head.applications):
+        for dependency in health_checked_dependencies(head, head.applications[name].resource):
+            if dependency in after and dependency not in changed_names:
+                for documents in (after, before) if base else (after,):
+                    documents.setdefault(name, []).append(copy(after[dependency][0]))
 
     def keys_in(selected_names: Iterable[str]) -> set[Key]:
         return {key_of(obj) for name in selected_names for obj in objects_in(after.get(name, ()))}

@@ -1,4 +1,4 @@
-"""Find the changes that Argo CD never applies, since a workload of an earlier wave is unhealthy already.
+"""Find the changes that are never applied, since a workload of an earlier wave or a dependency is unhealthy already.
 
 The simulation takes all manifests for one sync, so its waves wait only for their own new pods. A pod that was stuck
 before stops the later waves of its own Application, and no others.
@@ -14,6 +14,7 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet, record_of
 from kschedctl.control_plane.workloads.release import Release, ReleaseStep, is_hook, weight_of
 from kschedctl.control_plane.workloads.workload import user_facing_key
+from kschedctl.errors import Place
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -23,6 +24,7 @@ from kschedctl.sources.parsing.untyped_data import mapping_at
 from kschedctl.whatif.base_revision import keys_as_in_base
 from kschedctl.whatif.deletion_marks import skipped_key
 from kschedctl.whatif.live_revision import deployed_keys
+from kschedctl.whatif.ordered_bundles import Kustomizations
 from kschedctl.whatif.selective_syncs import applications_in
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.unstarted_pods import unready_loaded_pods
@@ -46,6 +48,15 @@ class HeldWave(NamedTuple):
     is_certain: bool
 
 
+class HeldDependent(NamedTuple):
+    """A changed Kustomization, and the `dependency` that does not become ready because of a workload."""
+
+    workload: WorkloadKey
+    dependency: WorkloadKey
+    dependent: WorkloadKey
+    is_pending: bool
+
+
 class _Task(NamedTuple):
     """An object of a sync, as in Argo CD's `syncTask`."""
 
@@ -57,9 +68,7 @@ class _Task(NamedTuple):
 
 def held_waves(release: Release, manifests: ManifestSet, result: SimulationResult) -> Iterator[HeldWave]:
     """Yield each unhealthy workload that keeps a part of the change from being applied."""
-    pending = {pod.workload for pod in result.tried_pods if pod.was_pending and not pod.placed}
-    unready_pods = (pod for pod in unready_loaded_pods(result) if not pod.is_terminating)
-    unhealthy = pending.union(map(result.api_state.workload_of, unready_pods))
+    pending, unhealthy = _stuck_workloads(result)
     sync = _Sync(release, manifests, result)
     for step in release.steps if unhealthy else ():
         workloads = {user_facing_key(obj): obj for obj in step.objects if _has_health(obj)}
@@ -68,6 +77,30 @@ def held_waves(release: Release, manifests: ManifestSet, result: SimulationResul
                 is_built_in = key.kind == type(obj).__name__  # the health of other kinds is up to a script
                 is_certain = key in pending and is_built_in and sync.has_application_of(obj)
                 yield HeldWave(key, step.wave, held, key in pending, is_certain)
+
+
+def held_dependents(release: Release, manifests: ManifestSet, result: SimulationResult) -> Iterator[HeldDependent]:
+    """Yield each unhealthy workload for which the dependency of a changed Flux Kustomization waits."""
+    pending, unhealthy = _stuck_workloads(result)
+    live = list(filter(None, map(result.api_state.ownership.workload, sorted(unhealthy))))
+    if not live:
+        return
+    kustomizations = Kustomizations(manifests.skipped_objects)
+    changed = (task.obj for task in _Sync(release, manifests, result).tasks if task.is_changed)
+    owners = {kustomizations.owner(obj.metadata.labels, Place()) for obj in changed}
+    for workload in live:
+        key = user_facing_key(workload)
+        for owner in sorted(filter(None, owners)):
+            if dependency := kustomizations.awaiting(owner, key, workload.metadata.labels):
+                yield HeldDependent(key, dependency, owner, key in pending)
+                break
+
+
+def _stuck_workloads(result: SimulationResult) -> tuple[set[WorkloadKey], set[WorkloadKey]]:
+    """Return those with a pod of the input that stays pending, and with one that stays pending or not ready."""
+    pending = {pod.workload for pod in result.tried_pods if pod.was_pending and not pod.placed}
+    unready_pods = (pod for pod in unready_loaded_pods(result) if not pod.is_terminating)
+    return pending, pending.union(map(result.api_state.workload_of, unready_pods))
 
 
 def _has_health(obj: TopLevel) -> bool:
@@ -93,7 +126,7 @@ class _Sync:
 
     def held_by(self, workload: TopLevel, step: ReleaseStep) -> list[WorkloadKey]:
         """Return what comes after a workload in its Application. Without any change, that does not sync."""
-        tasks = [task for task in self._tasks if self._is_same_application(workload, task.obj)]
+        tasks = [task for task in self.tasks if self._is_same_application(workload, task.obj)]
         if not any(task.is_changed for task in tasks):
             return []
         later = (task for task in tasks if task.position > (step.phase, step.wave))
@@ -121,7 +154,8 @@ class _Sync:
         return deployed_keys(self._manifests, self._result.api_state.loaded)
 
     @cached_property
-    def _tasks(self) -> list[_Task]:
+    def tasks(self) -> list[_Task]:
+        """What is applied or pruned."""
         tasks = []
         for step in self._release.steps:
             for obj in (*step.objects, *filter(self._release.live_object, step.pruned)):

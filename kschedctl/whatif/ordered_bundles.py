@@ -47,6 +47,19 @@ class Kustomizations:
         """Return whether a Kustomization waits for objects. Otherwise, it is ready once they are applied."""
         return self._specs[key]["wait"].is_true or bool(self._specs[key]["healthChecks"].items)
 
+    def awaiting(self, key: WorkloadKey, workload: WorkloadKey, labels: Mapping[str, object]) -> WorkloadKey | None:
+        """Return the direct or indirect dependency of a Kustomization that waits for a live workload, if any."""
+        reached = [key]
+        for dependent in reached:
+            reached += [other for other in self._dependencies(dependent) if other not in reached]
+        for dependency in reached[1:]:
+            spec = self._specs[dependency]
+            fields = ("kind", "namespace", "name")
+            checked = (tuple(check[field].text for field in fields) for check in spec["healthChecks"].items)
+            if self.owner(labels, Place()) == dependency if spec["wait"].is_true else workload in checked:
+                return dependency
+        return None
+
     def annotations(self, kind: str, name: str, labels: Mapping[str, object], place: Place) -> dict[str, str]:
         """Return the marks of an object."""
         if (key := self.owner(labels, place)) is None:

@@ -14,8 +14,8 @@ from typing import Final
 
 from kschedctl.control_plane.workloads.deletion import Fate
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
-from kschedctl.gitops.documents import Key, Object, get, key_of, strings_in
-from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.documents import Key, Object, application_name, get, key_of, strings_in
+from kschedctl.gitops.failures import RenderError, reading_repository
 from kschedctl.gitops.fields import unsupported_fields
 from kschedctl.gitops.owner_rules import fate_in_sync
 from kschedctl.products.gitops_fields import SPEC_FIELDS, ControllerDefault
@@ -120,6 +120,17 @@ def check_dependencies(checkout: Checkout, application: RenderedApplication) -> 
             reachable += graph[key]
     with suppress(CycleError):  # the resources on that cycle report it
         checkout.acyclic_keys.update(TopologicalSorter(graph).static_order())
+
+
+def health_checked_dependencies(checkout: Checkout, resource: Object) -> list[str]:
+    """Name the direct and indirect dependencies of a Kustomization, provided that one of them waits for objects."""
+    reached = [resource] if resource.get("kind") == "Kustomization" else []
+    for dependent in reached:
+        with suppress(RenderError), reading_repository():  # `check_dependencies` reports a malformed list
+            found = filter(None, (find_object(checkout, key) for key in _awaited_keys(dependent)))
+            reached += [obj for obj in found if obj not in reached]
+    has_checks = any(get(obj, "spec.wait") or get(obj, "spec.healthChecks") for obj in reached[1:])
+    return list(map(application_name, reached[1:])) if has_checks else []
 
 
 def _awaited_keys(resource: Object) -> list[Key]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from kschedctl.control_plane.admission.object_quota import ObjectUsage
 from kschedctl.control_plane.apiserver.apply_method import ApplyMethods
@@ -24,7 +25,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
-from kschedctl.products.deploy_tools import FLUX, Option, Phase
+from kschedctl.products.deploy_tools import FLUX, KUSTOMIZATION, Option, Phase
 from kschedctl.simulation.controllers.release import PAUSED, ReleaseController
 from kschedctl.simulation.stages import Stage
 
@@ -75,6 +76,7 @@ NAMESPACE_PRUNED = register(
     alternative="Annotate the Namespace so that it is not pruned, before you remove it",
     excuse=Excuse.SHARED,
 )
+_STUCK_PODS: Final = {True: "a pending pod", False: "a pod that is not ready"}
 
 
 def release_of(settled: SettledCluster) -> Release:
@@ -165,7 +167,7 @@ def unhealthy_waves(settled: SettledCluster) -> Iterator[Finding]:
         if wave.workload in blockers:
             continue
         title = title_of(wave.workload)
-        state = "a pending pod" if wave.is_pending else "a pod that is not ready"
+        state = _STUCK_PODS[wave.is_pending]
         advice = f"Repair {title} first"
         yield WAVE_DEADLOCK.finding(
             f"Argo CD applies {titles_of(wave.held)} only after {title}, which has {state}",
@@ -175,6 +177,25 @@ def unhealthy_waves(settled: SettledCluster) -> Iterator[Finding]:
             place=manifests.locate_field(wave.workload),
             next_step=f"{advice}, or move it to the last sync wave",
             proposals=[_last_wave(release, wave.workload, advice)],
+        )
+
+
+@runs_on(SettledCluster)
+def unhealthy_dependencies(settled: SettledCluster) -> Iterator[Finding]:
+    """Doubt a change to a Kustomization whose dependency waits for a workload that lacked pods before the release."""
+    manifests = manifests_of(settled)
+    if manifests.is_baseline or not any(obj.kind == KUSTOMIZATION.kind for obj in manifests.skipped_objects):
+        return
+    from kschedctl.whatif.held_waves import held_dependents  # only Flux needs it
+
+    for held in held_dependents(settled.cached(release_of), manifests, settled.result):
+        title = title_of(held.workload)
+        yield WAVE_DEADLOCK.finding(
+            f"Flux applies {title_of(held.dependent)} only after {title}, which has {_STUCK_PODS[held.is_pending]}",
+            [held.workload],
+            evidence=[f"It depends on {title_of(held.dependency)}, which is not ready until that workload is."],
+            weight=Weight.UNKNOWN,
+            next_step=f"Repair {title} first",
         )
 
 
