@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cache, partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
@@ -24,9 +24,6 @@ from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.scenarios.worst_ties import worst_ties
 from kschedctl.whatif.simulate import SimulationResult
 
-if TYPE_CHECKING:
-    from kschedctl.operations.gate.last_guard import LastGuard
-
 _USAGE_RULES = (ExpectationRule.HEADROOM, ExpectationRule.MAX_UTILIZATION)
 
 
@@ -44,6 +41,12 @@ def without_trials(expectations: Expectations) -> Expectations:
     )
 
 
+class _Guard(Protocol):
+    """What is read of a `LastGuard`, whose module lies above this one."""
+
+    def problem(self, result: SimulationResult) -> str: ...
+
+
 class ScenarioRepeats(NamedTuple):
     """What other orders show about a scenario. `open_orders` are the disagreements that need a fix of their own."""
 
@@ -58,7 +61,7 @@ def repeat_scenario(
     first: SimulationResult,
     outcomes: Sequence[ExpectationResult],
     comparison: Comparison | None = None,
-    guard: LastGuard | None = None,
+    guard: _Guard | None = None,
 ) -> ScenarioRepeats:
     """Repeat the release, and the drains that the cluster came through narrowly.
 
@@ -101,7 +104,7 @@ def release_question(
     first: SimulationResult,
     outcomes: Sequence[ExpectationResult],
     comparison: Comparison | None,
-    guard: LastGuard | None = None,
+    guard: _Guard | None = None,
 ) -> Question:
     """Return the question whether the release meets the expectations that need no trials, in any order of events."""
     direct_expectations = without_trials(expectations)
