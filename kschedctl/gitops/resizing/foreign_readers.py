@@ -51,6 +51,8 @@ _COMMENT: Final = re.compile(r"(?m)(^|\s)#.*")
 _OWN_SOURCE: Final = re.compile(r"name: *[\"']?flux-system\b")
 _URL: Final = re.compile(r"repoURL: *[\"']?([^\s\"',}]+)")
 _YAML_SUFFIXES: Final = (".yaml", ".yml", ".gotmpl")
+_TEST_DIRECTORIES: Final = frozenset({"fixtures", "testdata"})
+"""They deploy nothing, unless this cluster reads one too, or a resource elsewhere names them."""
 _CHART_USERS: Final = ("Application", "ApplicationSet", "HelmRelease")
 
 
@@ -149,8 +151,11 @@ class ForeignReaders:
     @cached_property
     def _unread_starts(self) -> list[_Start]:
         starts: list[_Start] = []
+        for_tests = _TEST_DIRECTORIES - {part for name in self._read_names for part in name.split("/")}
         for name in (name for name in self._names if name not in self._read_names):
             path = PurePosixPath(name)
+            if not for_tests.isdisjoint(path.parts):
+                continue
             if path.name in KUSTOMIZATION_FILES:
                 starts.append(_Start(path.parent.as_posix(), [name]))
             elif (self._root / name).is_symlink():

@@ -98,6 +98,9 @@ ROOT = application({"path": "root"})
     [
         ({"root/root.yaml": [ROOT]}, True),
         ({"root/root.yaml": [ROOT], "start.yaml": [application({"path": "root/root.yaml"})]}, True),
+        ({"tests/fixtures/web.yaml": [application(project="test")]}, True),
+        ({"tests/web.yaml": [application(project="test")]}, False),
+        ({"fixtures/web.yaml": [application(project="test")], "a.yaml": [application({"path": "fixtures"})]}, False),
         ({"a.yaml": [ROOT], "b.yaml": [ROOT]}, False),
         ({"set.yaml": [generated(CLUSTERS, path="root")]}, False),
         ({"root/root.yaml": [ROOT], "root/set.yaml": [generated(CLUSTERS)]}, False),
