@@ -31,6 +31,7 @@ class ClaimSource(Struct, frozen=True):
         prefix: The JSON Pointer to the claim's template within that object.
         note: The consequence of changing the template.
         exists: Whether the claim already exists, so that it needs the same change as its template.
+        siblings: The existing claims of other replicas, which need it too.
     """
 
     claim: Reference
@@ -39,6 +40,7 @@ class ClaimSource(Struct, frozen=True):
     prefix: str = ""
     note: str = ""
     exists: bool = False
+    siblings: tuple[Reference, ...] = ()
 
     def edits(self, *operations: Operation) -> tuple[Edit, ...]:
         """Return the edits that apply JSON Patch operations to the claim and to its template, if it has one."""
@@ -52,7 +54,7 @@ class ClaimSource(Struct, frozen=True):
         else:
             template_patch = ObjectPatch(self.template, template_operations)
         if self.exists:
-            return template_patch, claim_patch
+            return template_patch, claim_patch, *(ObjectPatch(other, operations) for other in self.siblings)
         # A controller will create the claim from the new template, so the claim's patch is only simulated.
         return template_patch, ControllerEffect(claim_patch)
 
@@ -64,7 +66,7 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
     """Return where to edit a PVC: in the pod's ephemeral volume, in a volumeClaimTemplate, or in the PVC itself.
 
     Changing a volumeClaimTemplate means recreating the StatefulSet. For a PVC that already exists, that is only
-    worthwhile if later replicas would have the same problem.
+    worthwhile if other replicas have, or would have, the same problem.
     """
     claim_reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
     if claim_use.ephemeral:
@@ -77,11 +79,14 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
         return ClaimSource(claim_reference, f"PVC {claim.name}")
     for template_index, template in enumerate(stateful_set.spec.volume_claim_templates):
         if claim.name == f"{template.name}-{context.pod.name}":
-            if claim_exists and not _template_would_repeat_problem(context, stateful_set, template, claim):
+            others = _claims_of_other_replicas(context, stateful_set, template, claim)
+            siblings = [other for other in others if other is not None and other.spec == claim.spec]
+            if claim_exists and not (_is_like_template(claim, template) and (siblings or None in others)):
                 break
             note = "an existing StatefulSet must be recreated"
             if claim_exists:
-                note = "the StatefulSet and its unbound PVC must be recreated, with --cascade=orphan"
+                claims = "PVCs" if siblings else "PVC"
+                note = f"the StatefulSet and its unbound {claims} must be recreated, with --cascade=orphan"
             return ClaimSource(
                 claim_reference,
                 f"volumeClaimTemplate {template.name}",
@@ -89,23 +94,26 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
                 pointer("spec", "volumeClaimTemplates", template_index),
                 note,
                 claim_exists,
+                tuple(Reference("PersistentVolumeClaim", other.namespace, other.name) for other in siblings),
             )
     return ClaimSource(claim_reference, f"PVC {claim.name}")
 
 
-def _template_would_repeat_problem(
-    context: FixContext, stateful_set: StatefulSet, template: PersistentVolumeClaim, claim: PersistentVolumeClaim
-) -> bool:
-    """Return whether `claim` is unbound, and another replica has yet to get a PVC of the same size and class."""
+def _is_like_template(claim: PersistentVolumeClaim, template: PersistentVolumeClaim) -> bool:
+    """Return whether a PVC is unbound, and has the size and class that its template gives to further ones."""
     has_same_size = template.spec.resources == claim.spec.resources
     has_same_class = template.spec.storage_class_name in (None, claim.spec.storage_class_name)
-    if claim.spec.volume_name or not has_same_size or not has_same_class:
-        return False
-    for ordinal in desired_ordinals(stateful_set):
-        claim_name = f"{template.name}-{stateful_set.name}-{ordinal}"
-        if not _exists_in_cluster(context.cluster.objects.find(PersistentVolumeClaim, claim_name, claim.namespace)):
-            return True
-    return False
+    return has_same_size and has_same_class and not claim.spec.volume_name
+
+
+def _claims_of_other_replicas(
+    context: FixContext, stateful_set: StatefulSet, template: PersistentVolumeClaim, claim: PersistentVolumeClaim
+) -> list[PersistentVolumeClaim | None]:
+    """Return the PVC that each other replica has from a template, or None if it has yet to get one."""
+    names = (f"{template.name}-{stateful_set.name}-{ordinal}" for ordinal in desired_ordinals(stateful_set))
+    objects = context.cluster.objects
+    claims = (objects.find(PersistentVolumeClaim, name, claim.namespace) for name in names if name != claim.name)
+    return [other if _exists_in_cluster(other) else None for other in claims]
 
 
 def _exists_in_cluster(claim: PersistentVolumeClaim | None) -> bool:
