@@ -44,14 +44,16 @@ class OrderBudget:
     Args:
         asked: The user's `--orders`, which is never reduced.
         is_empty: Whether to repeat only what a roomy cluster gets at any cost.
+        is_binding: If False, it only decides whether a proof replaces the orders, and reduces none.
 
     Attributes:
         cuts: The first reduction, if any. The result is then uncertain, so later simulations get only one order.
         cycles_for_detail: What is left for repeating cheap trials, whether or not the verdict needs that.
     """
 
-    def __init__(self, asked: int | None, *, is_empty: bool = False) -> None:
+    def __init__(self, asked: int | None, *, is_empty: bool = False, is_binding: bool = True) -> None:
         self.asked = asked
+        self._is_binding = is_binding
         self.cuts: tuple[Cut, ...] = ()
         self.cycles_for_detail = _CYCLES_FOR_DETAIL
         self._spare_cycles = 0 if is_empty else MAX_REPEATED_CYCLES
@@ -72,7 +74,7 @@ class OrderBudget:
         """
         if self.cuts:
             return 1
-        if is_roomy:
+        if is_roomy or not self._is_binding:
             return self.asked or default
         if self.affords(default, cycles):
             self._spare_cycles -= (default - 1) * cycles

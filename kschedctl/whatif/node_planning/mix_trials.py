@@ -23,6 +23,7 @@ from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.phases import with_new_nodes
+from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
 from kschedctl.whatif.orders import Course, OrderComparison, Question, attempts, compare_orders, describe_unscheduled
@@ -218,7 +219,10 @@ class MixSimulator:
         question = planned_trial(planned, self._observer)
         if self.excused:
             question = replace(question, problem=self._problem_of_others, passed=Course.of(planned, passes=True))
-        return compare_orders(question, self._base_session, self._options, planned.spec, None, counts_failures=False)
+        budget = OrderBudget(self._options.orders, is_binding=False)  # a cut would make the whole search worthless
+        return compare_orders(
+            question, self._base_session, self._options, planned.spec, None, counts_failures=False, budget=budget
+        )
 
     def _problem_of_others(self, result: SimulationResult) -> str:
         pods = self.left_over(result.unscheduled)
@@ -245,10 +249,10 @@ class MixSimulator:
         return MixTrial(pods, pods, pods, max(pods_by_result, key=len), held_back=held_back), results[0]
 
 
-def planned_trial(planned: SimulationResult, observer: Observer, *, is_confirmed: bool = False) -> Question:
+def planned_trial(planned: SimulationResult, observer: Observer) -> Question:
     """Return a plan's simulation, to repeat in other orders. The cheapest plan is tight by design."""
     course = Course.of(planned, passes=True) if planned.succeeds else None
-    return Question(passed=course, observer=observer, is_confirmed=is_confirmed and course is not None)
+    return Question(passed=course, observer=observer)
 
 
 def pods_only_for_new_nodes(result: SimulationResult, pods_by_class: Sequence[Sequence[TrackedPod]]) -> Ints:

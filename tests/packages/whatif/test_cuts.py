@@ -76,7 +76,7 @@ def report_of(question, sizes, options=""):
     return case.run().report if question == "sweep" else case.report()
 
 
-@pytest.mark.parametrize("question", [name for name in QUESTIONS if name != "replace-pool"])
+@pytest.mark.parametrize("question", [name for name in QUESTIONS if name not in ("plan", "replace-pool")])
 def test_cut_names_the_option_that_finds_the_race(question, monkeypatch):
     """The small pod prefers the big node, and then leaves too little for the large pod."""
     lower_limits(monkeypatch)
@@ -85,8 +85,16 @@ def test_cut_names_the_option_that_finds_the_race(question, monkeypatch):
     (cut,) = (finding for finding in report["findings"] if finding["code"] == "not-fully-checked")
     option = cut["nextStep"].removeprefix("Run this again with ").split(",")[0]
     lifted = report_of(question, (4000, 1500), option)
-    assert lifted["verdict"] != "yes" or (question == "plan" and lifted["cost"] > report["cost"])
+    assert lifted["verdict"] != "yes"
     assert "not-fully-checked" not in unknown_codes(lifted)
+
+
+def test_plan_for_new_nodes_gets_all_orders_at_any_limit(monkeypatch):
+    lower_limits(monkeypatch)
+    report = report_of("plan", (4000, 1500))
+
+    assert (report["verdict"], unknown_codes(report)) == ("yes", set())
+    assert report["cost"] > report_of("plan", (4000, 1500), "--orders 1")["cost"]
 
 
 @pytest.mark.parametrize("question", QUESTIONS)
