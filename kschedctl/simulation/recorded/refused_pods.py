@@ -38,8 +38,9 @@ class RecordedRefusals(Struct, frozen=True):
 
 def _has_refusals(objects: Sequence[TopLevel]) -> bool:
     controllers: list[Deployment | ReplicaSet] = [*objects_of(objects, Deployment), *objects_of(objects, ReplicaSet)]
-    conditions = (condition for controller in controllers for condition in controller.status.conditions)
-    return any(record.reason == "FailedCreate" for record in chain(objects_of(objects, CoreEvent), conditions))
+    of_conditions = (condition.reason for controller in controllers for condition in controller.status.conditions)
+    of_events = (event.reason for event in objects_of(objects, CoreEvent))
+    return "FailedCreate" in chain(of_events, of_conditions)
 
 
 def _refused_pods(loaded: LoadedCluster) -> dict[WorkloadKey, RefusedPod]:
