@@ -101,7 +101,6 @@ class Question(Struct, frozen=True):
         advice: Returns what to do about a result that fails although its pods have nodes.
         failed: The nodes or zones that `run` fails, if it is the trial of a loss.
         observer: Receives the progress of the repeats, if one takes long.
-        is_confirmed: Whether it has passed `compare_orders` before, so that only the budget is left to charge.
     """
 
     run: Callable[[Session, SchedulingOptions, SimulationSpec], SimulationResult] = simulate
@@ -114,7 +113,6 @@ class Question(Struct, frozen=True):
     advice: Callable[[SimulationResult], str] = lambda _: ""
     failed: tuple[str, ...] = ()
     observer: Observer = SILENT
-    is_confirmed: bool = False
 
 
 class Attempt(Struct, frozen=True):
@@ -245,8 +243,6 @@ def compare_orders(
     if is_proven and not budget.affords(default, cycles):
         return None
     count = budget.take(question.title or "the result", default, cycles, is_roomy=course.is_roomy)
-    if question.is_confirmed:
-        return None
     orders = [spec.order, *_other_orders(options, count, course)]
     failures = [Attempt(spec.order, first, first_problem)] if first_problem else []
     has_passed = not failures
