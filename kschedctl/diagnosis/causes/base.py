@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from enum import Enum, auto
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import TYPE_CHECKING, ClassVar, Final, Self
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -80,6 +80,10 @@ class RequestCut(Struct, frozen=True):
     pod_count: int
     resource: str
     request: int
+
+
+OLD_PODS: Final = "OldPods"
+"""The code of the remark that a rollout's own old pods are in the way."""
 
 
 class Remark(Struct, frozen=True):

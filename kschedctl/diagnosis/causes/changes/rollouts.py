@@ -27,7 +27,7 @@ from kschedctl.control_plane.workloads.revisions import superseding_cron_job, su
 from kschedctl.control_plane.workloads.stateful_set import REVISION_LABEL, expand_stateful_set, pod_ordinal
 from kschedctl.control_plane.workloads.stateful_set_update import is_deleted_by_update
 from kschedctl.control_plane.workloads.workload import uses_on_delete_strategy
-from kschedctl.diagnosis.causes.base import BlockCause, FixOrder, Remark
+from kschedctl.diagnosis.causes.base import OLD_PODS, BlockCause, FixOrder, Remark
 from kschedctl.diagnosis.causes.facts import PodFacts, bound_pods_of
 from kschedctl.diagnosis.causes.naming import domain_noun, kubectl_command, listed
 from kschedctl.diagnosis.causes.reasons import rejected_nodes
@@ -288,7 +288,7 @@ def old_pods_in_the_way(facts: PodFacts) -> Iterator[Remark]:
     names = sorted(record.name for record in blocking.pods)
     subject = f"old pods {listed(names, 2)} are" if len(names) > 1 else f"old pod {names[0]} is"
     old_pods = OldPods(
-        "OldPods",
+        OLD_PODS,
         f"the {'new' if max_surge == 0 else 'surge'} pod fits on {blocking.node} once {subject} gone",
         settings=(Setting(path="/spec/strategy"),),
         is_aside=facts.main.cause.code != CauseCode.SPREAD_SKEW,

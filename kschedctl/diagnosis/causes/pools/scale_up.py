@@ -16,8 +16,7 @@ from msgspec.structs import asdict, replace
 from kschedctl.control_plane.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason, pool_title
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.diagnosis.causes.base import BlockCause, ComparisonCause, Remark, named
-from kschedctl.diagnosis.causes.changes.rollouts import OldPods
+from kschedctl.diagnosis.causes.base import OLD_PODS, BlockCause, ComparisonCause, Remark, named
 from kschedctl.diagnosis.causes.comparisons.nodes import allocatable_amount, request_fields
 from kschedctl.diagnosis.causes.comparisons.pools import node_pool
 from kschedctl.diagnosis.causes.facts import PodFacts, is_movable
@@ -111,7 +110,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
         if _has_faulty_nodes(self.symptom):
             yield Remark("NoScaleUp", self._pool_text())
         # The table of nodes says why the pod needs a new node, but not that its own old pods are in the way.
-        yield from (replace(fact, is_aside=not isinstance(fact, OldPods)) for fact in self.symptom.facts())
+        yield from (replace(fact, is_aside=fact.code != OLD_PODS) for fact in self.symptom.facts())
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.control_plane.admission.limit_range import apply_limit_ranges, limit_range_violations
 from kschedctl.control_plane.workloads import Workload
 from kschedctl.control_plane.workloads.workload import pod_template
@@ -19,7 +20,7 @@ from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.diagnosis.causes.stages.quota_demand import QuotaDemand, limits_exceeded_at_peak
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange
-from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pods.pod_requests import container_limits, container_requests, container_totals
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.reporting.wording import Wording
@@ -114,7 +115,7 @@ def _highest_limit(
     unit = "m" if resource == "cpu" else "Mi"
     default = max(parse_quantity(container.resources.limits[resource]) for container in containers)
 
-    def pod_with(amount: int) -> Pod:
+    def pod_with(amount: int) -> AdmittedPod:
         def with_limit(container: Container) -> Container:
             limits = {**container.resources.limits, resource: f"{amount}{unit}"}
             return replace(container, resources=replace(container.resources, limits=limits))
