@@ -10,6 +10,7 @@ READERS_OF_HIDDEN_PODS = {
     "whatif/simulate.py": "hides them",
     "operations/shared/inputs/prepared.py": "lists them in the note",
     "diagnosis/causes/chain/states.py": "follows a cause to the pod that a blocked workload waits for",
+    "whatif/held_waves.py": "finds the forgotten workloads for which a sync wave waits",
     "whatif/scenarios/context.py": "looks up a name",
     "whatif/scenarios/scheduled_pods.py": "excuses their preemptions, and counts them in the title of a pass",
     "whatif/scenarios/displaced_pods.py": "counts the lost running pods of any workload",

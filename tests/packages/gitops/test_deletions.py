@@ -79,7 +79,7 @@ WITH_OWNER = {
     "Helm": (helm_release(), WEB, Fate.DELETED),
     "suspended HelmRelease": (helm_release(suspend=True), WEB, Fate.KEPT),
     "Helm annotation": (helm_release(), annotated(WEB, HELM_KEEP), Fate.KEPT),
-    "finalizer": (argo({}), WEB, Fate.DELETED),
+    "finalizer": (argo(), WEB, Fate.DELETED),
     "background finalizer": (argo(finalizers=[f"{FINALIZER}/background"]), WEB, Fate.DELETED),
     "no finalizer": (argo(finalizers=[]), WEB, Fate.KEPT),
     "Argo CD leaves a CRD": (argo(), CRD, Fate.KEPT),
@@ -109,6 +109,14 @@ def test_object_whose_owner_goes(owner, obj, expected):
 
     assert fate_of(obj, base, revision()) is expected
     assert fate_of(obj, base, revision([named(owner, "new"), obj])) is if_adopted(expected)
+
+
+def test_owner_that_is_synced_by_hand_adopts_nothing():
+    owner = argo({})
+
+    deletion = deletion_of(WEB, revision([owner, WEB]), revision([named(owner, "new"), WEB]))
+
+    assert (deletion.fate, deletion.awaited_owner.name) == (Fate.DELETED, "new")
 
 
 @pytest.mark.parametrize("owners", [(kustomization(), kustomization(prune=False)), (argo(), argo({"automated": {}}))])
