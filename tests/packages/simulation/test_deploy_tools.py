@@ -187,7 +187,8 @@ def test_pre_hook_runs_before_pruning(prune, events, expected):
 def test_pruned_namespace_takes_its_pods_unless_the_release_uses_it(prune, namespace, expected):
     namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": n}} for n in ("legacy", "shop")]
     old = [obj if obj["kind"] == "Node" else patched(obj, metadata={"namespace": "legacy"}) for obj in OLD]
-    base = [namespaces[0], patched(deployment("old", 3), metadata={"namespace": "legacy"})]
+    declared = [patched(deployment("old", 3), metadata={"namespace": "legacy"})] if namespace == "shop" else []
+    base = [namespaces[0], *declared]
     code, report = prune(base, [web() | {"metadata": {"name": "web", "namespace": namespace}}], [*old, *namespaces])
     assert (code, '"namespace-pruned"' in json.dumps(report)) == expected
 
