@@ -54,6 +54,13 @@ def sort_pending_pods(prepared: PreparedSimulation, spec: SimulationSpec, pools:
     return PendingPods(awaited, beyond_help, forgotten)
 
 
+def providing_for(prepared: PreparedSimulation, pods: PendingPods) -> PreparedSimulation:
+    """Return the request in which the move of a pool fails if it leaves one of its awaited pods without a node."""
+    if not pods.awaited:
+        return prepared
+    return prepared.with_background(replace(prepared.cluster.background, awaited=pods.awaited))
+
+
 def _waiting_elsewhere(today: Simulator, pools: Sequence[str]) -> Iterator[str]:
     """Yield the pods without a node that no count of the pools' present types would help."""
     api_state = today.api_state

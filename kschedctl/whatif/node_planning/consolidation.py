@@ -169,8 +169,8 @@ class ConsolidationResult(Struct, frozen=True):
         lower_bound: A lower bound on the remaining cost, or None if the relaxation has no solution.
         simulation: The simulation with all nodes.
         drains: The simulated drain that verifies each round.
-        unscheduled_pods: New or replacement pods that are unschedulable even with all nodes. If any, no node is
-            removed.
+        unscheduled_pods: New, replacement or awaited pods that are unschedulable even with all nodes. If any, no
+            node is removed.
         failed: A failure that is not survived even with all nodes. If set, no node is removed.
         session: The cluster after the removals.
         utilization_before: The utilization after the manifests and changes, before the removals.
@@ -299,7 +299,8 @@ class NodeRemovals:
         failures = fatal_failures(today, survival, observer, lessons=self.lessons)
         failure = None if requirements.survives_today else next(failures, None)
         check = RemovalCheck(self._options, survival, RestartCheck(today), observer, self.lessons)
-        if today.newly_unscheduled or failure:
+        unscheduled = [*today.newly_unscheduled, *self.simulation.still_awaited]
+        if unscheduled or failure:
             rounds = _Rounds(self._session)
         elif survival.is_required and is_modeled(today, survival):
             rounds = self._proposed_round(requirements, check, inspector, observer)
@@ -313,7 +314,7 @@ class NodeRemovals:
             simulation=self.simulation,
             drains=rounds.drains,
             cuts=next(filter(None, map(check.cuts, rounds.drains)), ()),
-            unscheduled_pods=today.newly_unscheduled,
+            unscheduled_pods=unscheduled,
             failed=failure,
             session=rounds.session,
             utilization_before=_utilization_without_headroom(self.simulation.session, self._api_state),

@@ -79,6 +79,16 @@ def test_new_type_must_take_a_pending_pod(others, count):
     assert move([*others, *pending(3000)], "general=small:8")["verdict"] == "no"
 
 
+@pytest.mark.parametrize(("cpu", "fails"), [(3000, True), (1000, False), (5000, False)])
+def test_shrink_after_a_move_counts_the_same_pods(cpu, fails):
+    command = "plan --shrink --replace-pool general=small:8 --survive none --orders 1 --catalogue types.json"
+    types = TYPES | {"shapes": TYPES["shapes"][1:]}
+
+    report = Case(command, [*NODES, *WEB, *pending(cpu)], types=types).report()
+
+    assert (report["verdict"] == "no", not report["nodes"]) == (fails, fails)
+
+
 @pytest.mark.parametrize("name", NOT_COUNTED)
 def test_move_names_a_pod_that_does_not_count(name):
     objects, reason = NOT_COUNTED[name]
