@@ -59,7 +59,7 @@ from kschedctl.whatif.changes.growth import Grow, stores_without_disks
 from kschedctl.whatif.growth.months import Months, tried_months
 from kschedctl.whatif.growth.placeholders import is_placeholder_task
 from kschedctl.whatif.growth.pools import MAX_ROOM_PERCENT, MIN_GROWING_SHARE, grown_share, pools_of, share_text
-from kschedctl.whatif.growth.search import GrowthFigures, GrowthSearch
+from kschedctl.whatif.growth.search import GrowthFigures, GrowthGap, GrowthSearch
 from kschedctl.whatif.growth.seen_rate import check_rate
 from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
 from kschedctl.whatif.growth.usable_nodes import UsableNodes
@@ -212,7 +212,7 @@ def _tried_dates(
     """Simulate the months of each pool. The budget goes first to when pools are full, and to the soonest of those."""
     if report.rate is None:
         return {}
-    trials = []
+    trials: list[tuple[str, DateKind, GrowthGap]] = []
     for pool in report.pools:
         if (figure := can_grow(report, pool)) and (growth := figures.pools.get(pool.pool)):
             gaps = {"full": growth.room_gap, "earlier-limit": growth.today_gap, "spare-node": growth.node_loss_gap}
