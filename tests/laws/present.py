@@ -66,7 +66,7 @@ OBSTACLES = {
         "exceeded quota: team, requested: requests.cpu=1, used: requests.cpu=1, limited: requests.cpu=1500m",
         [quota("1500m")],
         [quota("20"), m.quota({"pods": "50"})],
-        quota("1900m"),
+        quota("1800m"),  # With 1900m, a drain's replacement fits once the evicted pod of 100m is gone.
     ),
     "quota-needs-limit": Obstacle(
         "failed quota: team: must specify limits.cpu for: main",

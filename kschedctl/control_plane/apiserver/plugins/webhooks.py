@@ -20,6 +20,7 @@ from kschedctl.control_plane.scheduler.cache.mutation.mutator import assume_plat
 from kschedctl.control_plane.scheduler.cache.mutation.pod_draft import PodDraft
 from kschedctl.control_plane.scheduler.cache.mutation.vertical_autoscaler import apply_vpa
 from kschedctl.control_plane.scheduler.cache.mutation.workload_sample import namespace_metadata
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.core import LimitRange, Namespace, ResourceQuota, RuntimeClass
 from kschedctl.objects.manifest_spec import DryRunPod, dry_run_of
 from kschedctl.objects.pod import Pod, PodSpec
@@ -57,9 +58,13 @@ class MutatingAdmissionWebhook(AdmissionPlugin):
                 draft = self._changes_in(dry_run).draft(pod, draft.workload)
             elif not pod.metadata.creation_timestamp:  # otherwise, it has been through the webhooks
                 mutator.run_webhooks(draft, owners, namespace_metadata(pod, objects), vpa)
-                mutator.add_refused_size(draft, owners, objects)
+                mutator.add_refused_size(draft, pod, owners, objects)
             if mutator.platform == UNDETECTED and draft.spec.scheduler_name not in self.inputs.scheduler_names:
                 assume_platform(draft)
+        elif request.controller is not None:  # A refusal is newer than any running pod of its workload.
+            template = pod_template(request.controller)
+            sent = Pod(metadata=replace(template.metadata, namespace=pod.namespace), spec=template.spec)
+            mutator.add_refused_size(draft, sent, owners, objects)
         if vpa is not None:  # even after a dry run, in which its webhook skips a pod whose owner is new
             apply_vpa(draft, vpa, self.state.context.limit_ranges.get(pod.namespace, ()))
         return replace(

@@ -94,3 +94,17 @@ def test_limit_range_for_pods_shows_the_size_too(maximum, verdict):
     objects = s.deployment("api", 3, spec, failure="maximum cpu usage per Pod is 1, but limit is 1200m")
 
     assert ask([bounds, *objects], {"pods": "9"}, spec)["verdict"] == verdict
+
+
+@pytest.mark.parametrize("has_sidecar", [True, False])
+@pytest.mark.parametrize(("cpu", "fails"), [(599, True), (600, False)])
+def test_replacement_gets_the_addition_once(has_sidecar, cpu, fails):
+    api, replica_set = refused()
+    sidecar = {"name": "proxy", "image": "proxy", "resources": {"requests": {"cpu": "100m"}}}
+    spec = TEMPLATE | {"containers": [*TEMPLATE["containers"], *[sidecar] * has_sidecar]}
+    nodes = [s.node("a1"), s.node("b1", cpu=cpu)]
+    cluster = [*nodes, api, replica_set, s.pod("api-1", replica_set, spec=spec), m.quota({"requests.cpu": "9"})]
+
+    report = cli.ask_json("drain a1 --no-fixes", cluster, exit_codes=cli.ANY_VERDICT).report
+
+    assert (report["verdict"] == "no") == fails

@@ -107,15 +107,15 @@ class PodMutator:
         if self._request_policy is not None:
             self._request_policy.check(draft, self._existing_pods.sample_for(owners))
 
-    def add_refused_size(self, draft: PodDraft, owners: Sequence[WorkloadKey], store: ObjectStore) -> None:
+    def add_refused_size(self, draft: PodDraft, sent: Pod, owners: Sequence[WorkloadKey], store: ObjectStore) -> None:
         """Give a new pod what a refused one got, unless that came from a VPA or from other injection settings."""
         refused = self._refusals.refused_pod(owners) if self._refusals and self._learns_mutations else None
         if refused is None or _find_vpa(owners, self._loaded_vpas) or not draft.spec.containers:
             return
         loaded = self.loaded_objects
         old_settings = injection_settings(refused.pod, namespace_metadata(refused.pod, loaded))
-        if old_settings == injection_settings(draft.pod, namespace_metadata(draft.pod, store)):
-            add_refused_size(draft, refused, loaded, store)
+        if old_settings == injection_settings(sent, namespace_metadata(sent, store)):
+            add_refused_size(draft, sent, refused, loaded, store)
 
     @cached_property
     def _request_policy(self) -> RequestPolicy | None:

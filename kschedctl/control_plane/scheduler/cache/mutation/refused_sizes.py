@@ -36,10 +36,15 @@ class Refusals(Protocol):
         """Return the last pod of a workload that was refused for its size, unless one was created since."""
 
 
-def add_refused_size(draft: PodDraft, refused: RefusedPod, loaded: ObjectStore, current: ObjectStore) -> None:
-    """Add to a draft what the refused pod had beyond its template, unless the draft has got that in another way."""
+def add_refused_size(
+    draft: PodDraft, sent: Pod, refused: RefusedPod, loaded: ObjectStore, current: ObjectStore
+) -> None:
+    """Add to a draft what the refused pod had beyond its template, unless the draft has got that in another way.
+
+    `sent` is the draft's pod as its controller sends it. The draft of a replacement starts with more than that.
+    """
     old_spec = _without_webhooks(refused.pod, loaded)
-    new_spec = _without_webhooks(draft.pod, current)
+    new_spec = _without_webhooks(sent, current)
     limit_ranges = _limit_ranges(draft.pod, current)
     added = {}
     # A higher request may raise the limit too, so it comes first.
