@@ -14,7 +14,7 @@ from functools import wraps
 from typing import ParamSpec, TypeVar
 
 from kschedctl.control_plane.workloads.limits import TooManyPodsError
-from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError
+from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
 from kschedctl.errors import EndlessError, SuggestionWarning, UnsupportedError
 
 _P = ParamSpec("_P")

@@ -13,6 +13,8 @@ from contextvars import ContextVar
 from math import inf
 from typing import Final
 
+from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
+
 _MIN_CYCLES: Final = 4000
 _PODS_PER_FURTHER_CYCLE: Final = 10
 """Together, these take about as long as five plain runs of `explain`."""
@@ -22,10 +24,6 @@ _MIN_CYCLES_OF_GATE: Final = 2 * _MIN_CYCLES
 _REPEATS_OF_VERDICT: Final = 10
 _RENDERINGS_OF_VERDICT: Final = 2
 """A change and its base revision."""
-
-
-class OutOfBudgetError(Exception):
-    """A test or a rendering was not started, because the budget does not cover it. That shows nothing about a fix."""
 
 
 class SearchBudget:

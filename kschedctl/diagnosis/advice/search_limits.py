@@ -11,6 +11,10 @@ from typing import Final
 from msgspec import Struct
 
 
+class OutOfBudgetError(Exception):
+    """A test or a rendering was not started, because the budget does not cover it. That shows nothing about a fix."""
+
+
 class SearchLimits(Struct, frozen=True):
     """When the search stops.
 

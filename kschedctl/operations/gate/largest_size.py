@@ -22,7 +22,8 @@ from kschedctl.diagnosis.advice.definitions import Definitions
 from kschedctl.diagnosis.advice.fix import Fix
 from kschedctl.diagnosis.advice.needs import is_amount
 from kschedctl.diagnosis.advice.question import FixOutcome
-from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
+from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
 from kschedctl.diagnosis.advice.trials import MAX_CYCLES
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, risk_of_reduction

@@ -14,7 +14,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.best_effort import fix_errors
-from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, SearchBudget, current_budget, searching_within
+from kschedctl.diagnosis.advice.search_budget import SearchBudget, current_budget, searching_within
+from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
 from kschedctl.errors import KschedError
 from kschedctl.observer import Observer
 from kschedctl.operations.shared.at_rest import HarderState

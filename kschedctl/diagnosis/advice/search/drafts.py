@@ -24,8 +24,8 @@ from kschedctl.diagnosis.advice.question import NOT_ASKED, FailedSimulation, Fai
 from kschedctl.diagnosis.advice.search.blame import blamed_fields
 from kschedctl.diagnosis.advice.search.proof import Draft, FixQuestion, Judge
 from kschedctl.diagnosis.advice.search.ranking import is_harmless
-from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
-from kschedctl.diagnosis.advice.search_limits import SearchLimits
+from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError, SearchLimits
 from kschedctl.diagnosis.advice.sources import table
 from kschedctl.diagnosis.advice.sources.cause_steps import refused_workloads
 from kschedctl.diagnosis.advice.sources.reserved_nodes import reserved_node_step

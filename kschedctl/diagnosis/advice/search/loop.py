@@ -19,8 +19,8 @@ from kschedctl.diagnosis.advice.search.blame import with_bearings
 from kschedctl.diagnosis.advice.search.drafts import DraftBuilder
 from kschedctl.diagnosis.advice.search.proof import Draft, FixQuestion, Judge
 from kschedctl.diagnosis.advice.search.ranking import is_alternative, is_harmless, ranked
-from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
-from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS, OutOfBudgetError, SearchLimits
 from kschedctl.diagnosis.advice.sources import table
 from kschedctl.diagnosis.advice.sources.anti_affinity_steps import is_repelled
 from kschedctl.diagnosis.advice.sources.neighbor_steps import blamed_cut

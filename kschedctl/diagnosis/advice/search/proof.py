@@ -28,7 +28,7 @@ from kschedctl.diagnosis.advice.question import (
     PodToFix,
 )
 from kschedctl.diagnosis.advice.sampled_cuts import sampled_cuts, usage_notes
-from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError
+from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
 from kschedctl.diagnosis.advice.sources.pdb_steps import PdbTrial
 from kschedctl.diagnosis.advice.trials import Trials
 from kschedctl.diagnosis.causes.nodes.taint_fixes import DRAINED_COST_FACTOR

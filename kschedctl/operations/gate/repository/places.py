@@ -8,7 +8,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError
+from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
 from kschedctl.errors import InputError, InputErrors, KschedError, Place, problems_of
 from kschedctl.gitops.documents import application_name, key_of, objects_in
 from kschedctl.gitops.edits.text import line_at

@@ -8,7 +8,8 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.search.proof import with_doubt
-from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
+from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
 from kschedctl.gitops.edits.text import TextEdit
 from kschedctl.gitops.tracing.fields import Field, is_same
 from kschedctl.gitops.tracing.slots import Edits, filled, text_edits

@@ -12,7 +12,8 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.advice.search.proof import as_assumed, as_untested, with_doubt
-from kschedctl.diagnosis.advice.search_budget import OutOfBudgetError, current_budget
+from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
 from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, joined_fixes
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.errors import KschedError

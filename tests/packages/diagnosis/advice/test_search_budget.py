@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.diagnosis.advice import search_budget, trials
+from kschedctl.diagnosis.advice import search_budget, search_limits, trials
 from kschedctl.diagnosis.advice.search_budget import SearchBudget
 from kschedctl.operations.shared.decision import Decision
 from tests.support import manifests as m
@@ -136,6 +136,6 @@ def test_limit_of_gate_grows_with_the_work_of_its_verdict():
     for _ in range(10):
         budget.charge_question()
 
-    with pytest.raises(search_budget.OutOfBudgetError):
+    with pytest.raises(search_limits.OutOfBudgetError):
         budget.charge_question()
     assert budget.was_cut
