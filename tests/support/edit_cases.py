@@ -2,6 +2,9 @@
 
 import json
 from contextlib import nullcontext
+from pathlib import Path
+
+import yaml
 
 from tests.support.cases import Case, web
 from tests.support.gitops import git
@@ -29,6 +32,18 @@ class EditCase(Case):
         git("init", "--quiet", "--template=", directory=".")
         git("commit", "--allow-empty", "--message=base", directory=".")
         return nullcontext()
+
+
+class YamlEditCase(EditCase):
+    """The same for a manifest in which each field has its own line."""
+
+    def __init__(self, cluster, manifest):
+        super().__init__("gate -f web.yaml", cluster)
+        self._manifest = manifest
+
+    def environment(self):
+        Path("web.yaml").write_text(yaml.safe_dump(self._manifest))
+        return super().environment()
 
 
 OUTDATED_SIZES = sizes("shop/Deployment/web", container="main", before="400m")

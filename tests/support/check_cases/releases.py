@@ -34,7 +34,7 @@ from tests.support.check_cases.common import (
 )
 from tests.support.check_cases.starts import MISSING_KEYS
 from tests.support.check_clusters import app, running
-from tests.support.edit_cases import EditCase
+from tests.support.edit_cases import EditCase, YamlEditCase
 
 CASES = {}
 
@@ -46,7 +46,8 @@ CASES["sync-fails"] = {
 
 CASES["not-edited"] = {
     "other container": (BLOCKER, EditCase("gate", [*NODES, *LIVE], [web(**container(name="renamed"))])),
-    "same container": (NOTHING, EditCase("gate", [*NODES, *LIVE], [WEB])),
+    "same container": (NOTHING, YamlEditCase([*NODES, *LIVE], WEB)),
+    "whole manifest on one line": (BLOCKER, EditCase("gate", [*NODES, *LIVE], [WEB])),
 }
 
 CASES["not-rendered"] = {
