@@ -190,8 +190,8 @@ def capacity(
 
     Exit codes: 0 some growth, one replica or --target fits, 1 too few fit, 2 uncertain or error.
     """
-    from kschedctl.operations.capacity.api import CapacityQuestion
     from kschedctl.operations.capacity.api import capacity as run_request
+    from kschedctl.operations.capacity.question import CapacityQuestion
     from kschedctl.sources.loading.paths import rereadable
     from kschedctl.whatif.capacity.headroom import parse_headroom
     from kschedctl.whatif.manifests import has_pods

@@ -25,9 +25,10 @@ if TYPE_CHECKING:
     from kschedctl.gitops.options import RepositoryOptions
     from kschedctl.objects.node import Taint
     from kschedctl.observer import Observer
-    from kschedctl.operations.capacity.api import CapacityQuestion, capacity
+    from kschedctl.operations.capacity.api import capacity
     from kschedctl.operations.capacity.namespaces import NamespaceQuestion, capacity_by_namespace
     from kschedctl.operations.capacity.overview import OverviewQuestion, capacity_overview
+    from kschedctl.operations.capacity.question import CapacityQuestion
     from kschedctl.operations.check.api import CheckQuestion, check
     from kschedctl.operations.cluster import Cluster
     from kschedctl.operations.compare.api import ComparisonQuestion, compare
@@ -171,7 +172,8 @@ _EXPORTS: Final = {
     "observer": ("Observer",),
     "parallel": ("Workers",),
     "control_plane.scheduler.plugins.registry": ("IN_TREE",),
-    "operations.capacity.api": ("CapacityQuestion", "capacity"),
+    "operations.capacity.api": ("capacity",),
+    "operations.capacity.question": ("CapacityQuestion",),
     "operations.check.api": ("CheckQuestion", "check"),
     "operations.cluster": ("Cluster",),
     "operations.compare.api": ("ComparisonQuestion", "compare"),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace as replace_change
+from typing import Literal
 
 from msgspec.structs import replace
 
@@ -13,7 +14,7 @@ from kschedctl.errors import UsageError
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.plan.needs import NeedReason, PoolNeed
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
-from kschedctl.whatif.node_planning.plan_reasons import Lack, PlanReasons
+from kschedctl.whatif.node_planning.plan_reasons import Lack, PlanReasons, Purchase
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.simulate import SimulationSpec
 
@@ -75,27 +76,24 @@ class PlanNeeds:
 def _needs(planned: PlanReasons, today: PlanReasons | None) -> Iterator[PoolNeed]:
     present = {(purchase.pool, purchase.node_type): purchase for purchase in today.purchases} if today else {}
     for purchase in planned.purchases:
-        price = purchase.cost / purchase.count
         today_count = 0
         if today and (own := present.get((purchase.pool, purchase.node_type))):
             today_count = min(own.count, purchase.count)
-            yield PoolNeed(
-                needed_for="today",
-                pool=purchase.pool,
-                node_type=purchase.node_type,
-                count=today_count,
-                cost=round(price * today_count, 6),
-                reason=_reason(today.lack(own)),
-            )
+            yield _need("today", purchase, today_count, today.lack(own))
         if further_count := purchase.count - today_count:
-            yield PoolNeed(
-                needed_for="change",
-                pool=purchase.pool,
-                node_type=purchase.node_type,
-                count=further_count,
-                cost=round(price * further_count, 6),
-                reason=_reason(planned.lack(purchase, beyond=today_count)),
-            )
+            yield _need("change", purchase, further_count, planned.lack(purchase, beyond=today_count))
+
+
+def _need(needed_for: Literal["today", "change"], purchase: Purchase, count: int, lack: Lack | None) -> PoolNeed:
+    """Describe `count` of the nodes of a purchase."""
+    return PoolNeed(
+        needed_for=needed_for,
+        pool=purchase.pool,
+        node_type=purchase.node_type,
+        count=count,
+        cost=round(purchase.cost / purchase.count * count, 6),
+        reason=_reason(lack),
+    )
 
 
 def _reason(lack: Lack | None) -> NeedReason | None:

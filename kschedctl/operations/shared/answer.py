@@ -117,6 +117,13 @@ class SimulatedQuestion(Struct, frozen=True, kw_only=True):
 
 def answer(prepared: PreparedSimulation, question: OpenQuestion[DiagnosedT], observer: Observer) -> Any:
     """Decide a question, find its fixes, and return its report."""
+    return answer_with_state(prepared, question, observer)[0]
+
+
+def answer_with_state(
+    prepared: PreparedSimulation, question: OpenQuestion[DiagnosedT], observer: Observer
+) -> tuple[Any, DiagnosedT]:
+    """Like `answer`, but also return the answer in the state that the report is about."""
     decision = decide(prepared, question, observer)
     if decision.answer.has_search:
         announce_search(decision.answer.report.verdict, observer)
@@ -126,7 +133,7 @@ def answer(prepared: PreparedSimulation, question: OpenQuestion[DiagnosedT], obs
         return FixTrial.of(decide(prepared.for_trial_of(fix), with_change, SILENT))
 
     fixes = find_fixes(decision, budget_for(prepared.cluster), decide_with, observer)
-    return decision.answer.final_report(fixes.found, fixes.labels)
+    return decision.answer.final_report(fixes.found, fixes.labels), decision.answer
 
 
 class FoundFixes(Struct, frozen=True):
