@@ -71,9 +71,9 @@ def cpu_hpa(maximum, load=None):
 
 
 def planned_node_with_volume():
-    driver = {"name": m.CSI_DRIVER, "nodeID": "a1", "allocatable": {"count": 25}}
+    driver = {"name": m.CSI_DRIVER, "nodeID": "a1", "allocatable": {"count": 2}}
     limit = m.manifest("storage.k8s.io/v1", "CSINode", "a1", spec={"drivers": [driver]})
-    release = [m.stateful_set("db", 3, m.pod_spec(3000), zonal=True)]
+    release = [m.stateful_set("db", 8, m.pod_spec(1000), zonal=True)]
     return ask("plan --catalogue types.json", release, [limit, m.storage_class()], types=catalogue("b1", "m6i.xlarge"))
 
 

@@ -32,7 +32,7 @@ def stays_within_known_limits(created: CreatedPods) -> bool:
     catalog = ClusterStorage.of(created.session.cluster).catalog
     loaded = created.cluster.session.autoscaling.loaded.objects
     running = (pod for pod in loaded if type(pod) is Pod and pod.status.phase == "Running")
-    today = _volumes_by_node(((pod.spec.node_name, pod) for pod in running), catalog)
+    today = volumes_by_node(((pod.spec.node_name, pod) for pod in running), catalog)
     limits = _known_limits((node for node in loaded if type(node) is Node), today)
     floor = _HANDWRITTEN_LIMIT if created.cluster.is_handwritten else 0
     if (peaks := _peak_volumes(created, today, catalog)) is None:
@@ -59,7 +59,7 @@ def _peak_volumes(
         places += ((created.chosen_node, record.pod) for record in created.pods)
     elif created.simulator is None and not (created.is_trial or created.is_filled):
         return None
-    peaks = _volumes_by_node(places, catalog)
+    peaks = volumes_by_node(places, catalog)
     in_use = {name: driver for volumes in peaks.values() for name, driver in volumes.items()}
     if created.is_trial:  # its pods are samples, and all displaced pods may meet on any node
         return {node.name: in_use for node in cluster.nodes.objects}
@@ -69,12 +69,13 @@ def _peak_volumes(
     return peaks
 
 
-def _volumes_by_node(places: Iterable[tuple[str, PodWithVolumes]], catalog: StorageCatalog) -> dict[str, _Volumes]:
-    volumes_by_node: dict[str, _Volumes] = {}
+def volumes_by_node(places: Iterable[tuple[str, PodWithVolumes]], catalog: StorageCatalog) -> dict[str, _Volumes]:
+    """Return the volumes that the pods in each place attach."""
+    volumes: dict[str, _Volumes] = {}
     for node_name, pod in places:
         if may_attach(pod):
-            volumes_by_node.setdefault(node_name, {}).update(_volumes_of(pod, catalog))
-    return volumes_by_node
+            volumes.setdefault(node_name, {}).update(_volumes_of(pod, catalog))
+    return volumes
 
 
 def _volumes_of(pod: PodWithVolumes, catalog: StorageCatalog) -> Iterator[tuple[str, str]]:

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
-from kschedctl.control_plane.scheduler.volumes.attachments import AttachmentError, attachable_volumes
 from kschedctl.control_plane.scheduler.volumes.claims import ClaimKey, claim_uses
 from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.control_plane.scheduler.volumes.csi_migration import COUNTED_PLUGINS
 from kschedctl.control_plane.scheduler.volumes.multi_attach import (
     AttachConflict,
     ClaimUsers,
@@ -36,11 +32,10 @@ from kschedctl.diagnosis.findings.subjects import (
 from kschedctl.diagnosis.findings.wording import listed
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node import Node
 from kschedctl.objects.patches.json_patch import add_op, to_document
 from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.reporting.report_object import Setting
-from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.pods.replacement import running_pod
@@ -53,6 +48,7 @@ from kschedctl.whatif.risks.effects import DisruptionKind
 
 if TYPE_CHECKING:
     from kschedctl.simulation.simulator import Simulator
+    from kschedctl.whatif.simulate import SimulationResult
 
 MULTI_ATTACH = register(
     "multi-attach",
@@ -80,9 +76,9 @@ VOLUME_LIMITS_UNKNOWN = register(
     "volume-limits-unknown",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "Pods with PVCs are placed on new nodes whose attachment limits are unknown.",
+    "A new node without a CSINode may get more volumes than the existing nodes suggest that it can attach.",
     "volume limits were not checked",
-    "Base the node type on an existing node with the like field, which copies its limits",
+    "Copy an existing node with like, or add a CSINode with the Node's name to the file of --add-node",
     can_change="yes",
     excuse=Excuse.SHARED,
 )
@@ -377,53 +373,36 @@ def volumes_of_unreachable_nodes(disruptions: Disruptions) -> Iterator[Finding]:
 
 
 @runs_on(SettledCluster)
-def exceeded_attach_limits(settled_cluster: SettledCluster) -> Iterator[Finding]:
-    """Name an added node without a CSINode that gets more volumes than an existing node may attach.
-
-    Limits can depend on the instance type, so those of other nodes do not prove a failure.
-    """
-    if settled_cluster.further.new_nodes and not settled_cluster.is_preparation:
-        return  # `attach_limits` covers the nodes that a search added
-    api_state = settled_cluster.result.api_state
-    cluster = settled_cluster.result.session.cluster
-    limits: dict[str, int] = {}
-    for csi_node in api_state.loaded.all(CsiNode):
-        for driver in csi_node.spec.drivers:
-            if driver.allocatable is not None and (limit := driver.allocatable.count):
-                limits[driver.name] = min(limit, limits.get(driver.name, limit))
-    for node in api_state.all(Node) if limits else ():
-        if api_state.loaded.find(Node, node.name) or api_state.find(CsiNode, node.name):
-            continue
-        row = cluster.row_of(node.name)
-        catalog = ClusterStorage.of(cluster).catalog
-        driver_by_volume: dict[str, str] = {}
-        for pod_id in () if row is None else cluster.usage.pods[row]:
-            with suppress(AttachmentError):
-                pod = cluster.pods.records[pod_id].pod
-                driver_by_volume |= attachable_volumes(pod, catalog, COUNTED_PLUGINS, strict=False)
-        for name, count in sorted(Counter(driver_by_volume.values()).items()):
-            if count > limits.get(name, count):
-                yield VOLUME_LIMITS_UNKNOWN.finding(
-                    f"new node {node.name} gets {count} volumes of {name}, but its attach limit is unknown",
-                    evidence=[f"The lowest limit on existing nodes is {limits[name]}."],
-                    next_step="Add a CSINode with the Node's name to the node file, or copy a node with like=NODE",
-                )
-                return
+def volumes_on_added_nodes(settled_cluster: SettledCluster) -> Iterator[Finding]:
+    """Check the nodes that changes and autoscalers add."""
+    return _unknown_attach_limit(settled_cluster.result)
 
 
 @runs_on(PlannedNodes)
-def attach_limits(planned_nodes: PlannedNodes) -> Iterator[Finding]:
-    """Name the added nodes that got pods with PVCs but have no CSINode, in a cluster that has CSINodes."""
-    api_state = planned_nodes.result.api_state
-    nodes_without_limits = {
-        tracked_pod.node
-        for tracked_pod in planned_nodes.result.tasks
-        if tracked_pod.node
-        and api_state.loaded.find(Node, tracked_pod.node) is None
-        and api_state.find(CsiNode, tracked_pod.node) is None
-        and any(volume.persistent_volume_claim or volume.ephemeral for volume in tracked_pod.pod.spec.volumes)
-    }
-    if nodes_without_limits and api_state.all(CsiNode):
-        yield VOLUME_LIMITS_UNKNOWN.finding(
-            f"volume attachment limits were not checked on {listed(sorted(nodes_without_limits))}"
-        )
+def volumes_on_planned_nodes(planned_nodes: PlannedNodes) -> Iterator[Finding]:
+    """Check the nodes that a search adds."""
+    return _unknown_attach_limit(planned_nodes.result)
+
+
+@runs_on(Disruptions)
+def volumes_after_failures(disruptions: Disruptions) -> Iterator[Finding]:
+    """Check the new nodes again, since a spare one gets its volumes only when another fails."""
+    if (survival := disruptions.survival).is_required:
+        yield from _unknown_attach_limit(disruptions.result, survival.nodes, survival.zones)
+
+
+def _unknown_attach_limit(result: SimulationResult, lost_nodes: int = 0, lost_zones: int = 0) -> Iterator[Finding]:
+    """Limits depend on the instance type, so those of other nodes raise a doubt, and never prove a failure."""
+    from kschedctl.diagnosis.findings.new_node_volumes import NewNodeVolumes
+
+    volumes = NewNodeVolumes(result)
+    if excess := volumes.first_excess():
+        amount = f"gets {excess.count} volumes of {excess.driver}"
+    elif (lost_nodes or lost_zones) and (excess := volumes.first_excess(lost_nodes, lost_zones)):
+        amount = f"may get {excess.count} volumes of {excess.driver} after a failure"
+    else:
+        return
+    yield VOLUME_LIMITS_UNKNOWN.finding(
+        f"new node {excess.node} {amount}, but its attach limit is unknown",
+        evidence=[f"Judging by the existing nodes, it may be as low as {excess.limit}."],
+    )

@@ -1,92 +1,90 @@
-"""A report says when it could not check the volume attachment limits of its new nodes."""
+"""A new node's unknown attach limit is a doubt only if the node may get more volumes than similar nodes take."""
 
 import pytest
 
-from tests.support.builders import node, pod
+from tests.support import manifests as m
+from tests.support.cases import Case, labeled
+from tests.support.own_formats import VERSION
 
-TEMPLATE = {"node": {"status": {"allocatable": {"cpu": "4", "memory": "16Gi", "pods": "110"}}}}
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
-
-@pytest.mark.parametrize(
-    ("shape", "has_volume", "expected"),
-    [(TEMPLATE, True, True), (TEMPLATE, False, False), ({"like": "a"}, True, False)],
-)
-def test_caveat_for_volumes_on_new_nodes_without_a_csi_node(ask, shape, has_volume, expected):
-    storage = {"apiVersion": "storage.k8s.io/v1"}
-    drivers = [{"name": "disk.example.com", "nodeID": "a", "allocatable": {"count": 8}}]
-    claim = {
-        "storageClassName": "disk",
-        "accessModes": ["ReadWriteOnce"],
-        "resources": {"requests": {"storage": "1Gi"}},
-    }
-    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}] * has_volume
-    code, report = ask(
-        "plan release.json -c cluster.json --catalogue types.json",
-        cluster=[
-            node("a", cpu="4"),
-            pod("full", "a", cpu="4"),
-            {**storage, "kind": "CSINode", "metadata": {"name": "a"}, "spec": {"drivers": drivers}},
-            {
-                **storage,
-                "kind": "StorageClass",
-                "metadata": {"name": "disk"},
-                "provisioner": "disk.example.com",
-                "volumeBindingMode": "WaitForFirstConsumer",
-            },
-            {
-                "apiVersion": "v1",
-                "kind": "PersistentVolumeClaim",
-                "metadata": {"name": "data"},
-                "spec": claim,
-            },
-        ],
-        release=[pod("db", cpu="1", volumes=volumes)],
-        types={
-            "apiVersion": "kschedctl.dev/v1alpha1",
-            "kind": "Catalogue",
-            "shapes": [{"name": "std", **shape}],
-        },
-    )
-    assert code == 0
-    assert any(caveat["code"] == "volume-limits-unknown" for caveat in report["cluster"]["caveats"]) == expected
+DOUBT = "volume-limits-unknown"
+PLAN = "plan --catalogue types.json"
 
 
 def csi_node(name, limit):
-    drivers = [{"name": "disk.example.com", "nodeID": name, "allocatable": {"count": limit}}]
-    return {
-        "apiVersion": "storage.k8s.io/v1",
-        "kind": "CSINode",
-        "metadata": {"name": name},
-        "spec": {"drivers": drivers},
-    }
+    driver = {"name": m.CSI_DRIVER, "nodeID": name} | ({"allocatable": {"count": limit}} if limit else {})
+    return m.manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": [driver]})
 
 
-@pytest.mark.parametrize(("pod_count", "new_limit", "code"), [(3, None, 0), (2, None, 0), (3, 2, 1), (3, 3, 0)])
-def test_added_node_needs_a_csi_node_to_exceed_the_limit_of_existing_nodes(ask, pod_count, new_limit, code):
-    storage_class = {
-        "apiVersion": "storage.k8s.io/v1",
-        "kind": "StorageClass",
-        "metadata": {"name": "disk"},
-        "provisioner": "disk.example.com",
-        "volumeBindingMode": "WaitForFirstConsumer",
-    }
-    claim = {
-        "storageClassName": "disk",
-        "accessModes": ["ReadWriteOnce"],
-        "resources": {"requests": {"storage": "1Gi"}},
-    }
-    names = [f"db-{index}" for index in range(pod_count)]
-    claims = [
-        {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": n}, "spec": claim} for n in names
-    ]
-    actual_code, report = ask(
-        "simulate -f release.json -c cluster.json --add-node large.json",
-        cluster=[node("a", cpu="4"), pod("full", "a", cpu="4"), csi_node("a", 2), storage_class, *claims],
-        release=[
-            pod(n, cpu="1", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": n}}]) for n in names
-        ],
-        large=[node("large", cpu="16"), *([csi_node("large", new_limit)] if new_limit else [])],
-    )
-    assert actual_code == code
-    is_unknown = any(caveat["code"] == "volume-limits-unknown" for caveat in report["cluster"]["caveats"])
-    assert is_unknown == (new_limit is None and pod_count > 2)
+def full_cluster(limit):
+    """One node of 8 cpu, which has no room."""
+    full = m.pod("full", m.pod_spec(8000, nodeName="a1"))
+    return [m.node("a1", cpu=8000), csi_node("a1", limit), m.storage_class(), full]
+
+
+def databases(count):
+    return [m.stateful_set("db", count, m.pod_spec(100), zonal=True)]
+
+
+def types(cpu):
+    node = {"status": {"allocatable": {"cpu": str(cpu), "memory": "32Gi", "pods": "110"}}}
+    return VERSION | {"kind": "Catalogue", "shapes": [{"name": "std", "node": node}]}
+
+
+def is_doubted(case):
+    report = case.report()
+    assert report["verdict"] != "no"
+    return DOUBT in {finding["code"] for finding in report["findings"]}
+
+
+@pytest.mark.parametrize(
+    ("limit", "cpu", "volumes", "expected"),
+    [
+        pytest.param(4, 8, 4, False, id="at the known limit"),
+        pytest.param(4, 8, 5, True, id="above it"),
+        pytest.param(4, 16, 5, True, id="a larger node need not take more"),
+        pytest.param(4, 4, 2, False, id="half of it on half the cpu"),
+        pytest.param(4, 4, 3, True, id="a smaller node may take fewer"),
+        pytest.param(None, 4, 5, False, id="the driver has no limit"),
+    ],
+)
+@pytest.mark.parametrize("command", [PLAN, "simulate --add-node new.json"])
+def test_volumes_on_a_new_node(command, limit, cpu, volumes, expected):
+    files = {"types": types(cpu), "new": [m.node("new", cpu=cpu * 1000)]}
+
+    assert is_doubted(Case(command, full_cluster(limit), databases(volumes), **files)) == expected
+
+
+@pytest.mark.parametrize(("limit", "verdict"), [(5, "yes"), (4, "no")])
+def test_own_csi_node_decides(limit, verdict):
+    new = [m.node("new", cpu=8000), csi_node("new", limit)]
+
+    report = Case(
+        "simulate --add-node new.json --allow-caveat kind-absent", full_cluster(2), databases(5), new=new
+    ).report()
+
+    assert report["verdict"] == verdict
+
+
+def test_copy_of_a_node_has_its_limit():
+    copies = VERSION | {"kind": "Catalogue", "shapes": [{"name": "std", "like": "a1"}]}
+
+    assert not is_doubted(Case(PLAN, full_cluster(4), databases(5), types=copies))
+
+
+@pytest.mark.parametrize(
+    ("cpu", "selector", "expected"),
+    [
+        pytest.param(8, {}, False, id="takes as many as the lost node"),
+        pytest.param(4, {}, True, id="may take fewer"),
+        pytest.param(4, {"disk": "fast"}, False, id="the pods cannot use it"),
+    ],
+)
+def test_volumes_that_a_node_loss_moves(cpu, selector, expected):
+    nodes = [labeled(m.node(name, cpu=8000), {"disk": "fast"}) for name in ("a1", "a2")]
+    cluster = [*nodes, csi_node("a1", 8), csi_node("a2", 8), m.storage_class()]
+    release = [m.stateful_set("db", 8, m.pod_spec(100, nodeSelector=selector), zonal=True)]
+    command = "gate --add-node new.json --survive nodes=1 --fail-mode gone"
+
+    assert is_doubted(Case(command, cluster, release, new=[m.node("a3", cpu=cpu * 1000)])) == expected
