@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from copy import copy
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Final, Self
+from typing import TYPE_CHECKING, Final, Self, TypeVar, cast
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -70,6 +70,9 @@ _POLICY_KINDS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfig
 _ADMISSION_KINDS: Final = ("ResourceQuota", "LimitRange", "Namespace", "PriorityClass", "RuntimeClass", *_POLICY_KINDS)
 _OBJECT_CHANGES: Final = (AddObject, Autoscale, DefinitionPatch, Delete, Patch, Prioritize, RightSize, Scale)
 _MAX_KEPT_ANSWERS: Final = 8
+
+
+_T = TypeVar("_T")
 
 
 class SimulationSpec(Struct, frozen=True):
@@ -191,6 +194,7 @@ class SimulationResult:
 
     def _hide(self, background: Background) -> None:
         self._background = background
+        self._derived: dict[object, object] = {}
         hidden = set(self._stays_in_background([pod for pod in self.tried_pods if not pod.placed]))
         self.tasks = [pod for pod in self.tried_pods if pod not in hidden]
 
@@ -200,6 +204,12 @@ class SimulationResult:
         view._base_session = self._base_session.with_background(self._base_session.background.adding(workloads))
         view._hide(self._background.adding(workloads))
         return view
+
+    def cached(self, derive: Callable[[SimulationResult], _T]) -> _T:
+        """Return `derive(self)`, which is evaluated only once."""
+        if derive not in self._derived:
+            self._derived[derive] = derive(self)
+        return cast("_T", self._derived[derive])
 
     @property
     def base_session(self) -> Session:

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import re
-import shlex
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from kschedctl.errors import Place, UsageError
@@ -75,12 +74,6 @@ def acceptance_of(
     is_spelled = all(Target.parse(str(target)) for target in remaining)
     values = [f"{ids[0]}={target}" for target in dict.fromkeys(remaining)]
     return Acceptance(False, values if is_spelled else [ids[0]])
-
-
-def accepting_options(caveat_id: str, objects: Iterable[tuple[str, str, str]]) -> str:
-    """Return the narrowest options that accept a finding about some objects, given by kind, namespace and name."""
-    values = acceptance_of([caveat_id], [Target(*obj) for obj in objects], ()).values
-    return " ".join(f"--allow-caveat {shlex.quote(value)}" for value in values)
 
 
 def values_for(caveat_id: str, obj: Target, allowed: Collection[str]) -> list[str]:

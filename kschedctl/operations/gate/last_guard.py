@@ -71,10 +71,9 @@ class LastGuard:
         base = self._baseline.base
         if not (result.spec.manifests or base):
             return
-        cascades = find_cascades(result)
         if base is not None and (before := self._baseline.result) is not None:
-            deletions = UnmeantDeletions(before, result, cascades, base)
+            deletions = UnmeantDeletions(before, result, base)
             yield from end_losses.undeclared_data(list(deletions.claims()))
             yield from end_losses.bystanders(list(deletions.bystanders()))
-        for cascade in cascades:
+        for cascade in result.cached(find_cascades):
             yield from end_losses.awaiting_sync(cascade)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.base import key_of_named
+from kschedctl.diagnosis.findings.acceptance import LOSSES
 from kschedctl.diagnosis.findings.finding import Prominence
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.text.phrases import as_sentence, format_names, join_sentences
@@ -130,8 +131,10 @@ def _no(
     served = _served_entry(subject, answer, diagnostic)
     on_owners = [note for note in notes if _bears_on_steps(note, steps, served, answer)]
     owner_notes = [replace(note, evidence=(), scope=note.evidence) for note in _statements(on_owners)]
+    losses = [caveat for caveat in answer.caveats if caveat.blocks and caveat.code in LOSSES]
     return Headline(Tone.NO, as_sentence(text).removesuffix(".")), replace(
         diagnostic,
+        acceptance=_acceptance("loss", losses, subject),
         doubts=_statements(doubts),
         notes=[*_statements(asked_for), *owner_notes],
         details=[*diagnostic.details, *_note_rows([note for note in notes if note not in (*asked_for, *on_owners)])],
@@ -184,9 +187,8 @@ def _uncertain(
 ) -> tuple[Headline, Diagnostic]:
     """Withhold a yes. Say what would settle the first doubt, and how to accept them all."""
     headline, diagnostic = _unknown(subject, answer, doubts, notes)
-    if acceptable := [doubt for doubt in doubts if not is_mistake(doubt)]:
-        in_scenario = f" or, in the scenario, {allow_entries(acceptable)}" if subject.has_scenario_file else ""
-        diagnostic = replace(diagnostic, acceptance=f"To accept the risk, add {allow_flags(acceptable)}{in_scenario}")
+    acceptable = [doubt for doubt in doubts if not is_mistake(doubt)]
+    diagnostic = replace(diagnostic, acceptance=_acceptance("risk", acceptable, subject))
     if doubts[0].nothing_evaluated or (doubts[0].voids_pass and not subject.allows_for_missing_pods):
         return headline, diagnostic
     shown_notes, details = _sorted_notes(notes)
@@ -197,6 +199,14 @@ def _uncertain(
         notes=shown_notes,
         details=details,
     )
+
+
+def _acceptance(noun: str, caveats: Sequence[Caveat], subject: ScreenSubject) -> str:
+    """Say how to accept some findings. It stands apart from the steps, which a tested fix replaces."""
+    if not caveats:
+        return ""
+    in_scenario = f" or, in the scenario, {allow_entries(caveats)}" if subject.has_scenario_file else ""
+    return f"To accept the {noun}, add {allow_flags(caveats)}{in_scenario}"
 
 
 def _remaining_result(subject: ScreenSubject, doubts: Sequence[Caveat]) -> str:

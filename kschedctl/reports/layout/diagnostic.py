@@ -124,7 +124,7 @@ class Diagnostic(Struct, frozen=True):
         evidence: Whole sentences that support the headline, the most important first.
         warnings: Whole sentences that the reader must know before acting, such as a loss. Every view shows them all.
         steps: The next step, and then its alternatives.
-        acceptance: The sentence that says how to accept the doubts, or a failure that the change does not cause.
+        acceptance: The sentence that says how to accept the doubts, a loss, or a failure that is not the change's.
         other_causes: The further causes, the worst first.
         doubts: What could change the verdict, apart from what the headline names.
         notes: What cannot change the verdict, but may need action.

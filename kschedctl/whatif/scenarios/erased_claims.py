@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -19,7 +19,7 @@ from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.state.losses import lost_claims
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.workloads.garbage_collector import owners_of
-from kschedctl.whatif.scenarios.owner_deletions import Cascade, lost_with
+from kschedctl.whatif.scenarios.owner_deletions import Cascade, find_cascades, lost_with
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, applicable_changes, simulate
 
 
@@ -37,8 +37,9 @@ class ErasedClaim(NamedTuple):
     cascade: Cascade | None = None
 
 
-def erased_by_release(result: SimulationResult, cascades: Sequence[Cascade]) -> list[ErasedClaim]:
+def erased_by_release(result: SimulationResult) -> list[ErasedClaim]:
     """Return the PVCs whose data a release erases, with the certain losses first."""
+    cascades = result.cached(find_cascades)
     losses = lost_claims(result.api_state, result.leaving_pods)
     causes: dict[str, tuple[ChangeLoss, Cascade | None]] = {loss.name: (loss, None) for loss in losses}
     for cascade in cascades if result.api_state.loaded.has_any(PersistentVolumeClaim) else ():

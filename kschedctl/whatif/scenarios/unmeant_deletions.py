@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import cached_property
 from typing import Final, NamedTuple
 
@@ -14,7 +14,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.state.losses import lost_claims
 from kschedctl.whatif.scenarios.authorship import Authorship, Origin
 from kschedctl.whatif.scenarios.erased_claims import ErasedClaim, erased_by_release
-from kschedctl.whatif.scenarios.owner_deletions import Cascade
+from kschedctl.whatif.scenarios.owner_deletions import Cascade, find_cascades
 from kschedctl.whatif.simulate import SimulationResult
 
 _PASSING_KINDS: Final = ("Pod", "Job", "CronJob", "Node")
@@ -56,14 +56,12 @@ class Bystander(NamedTuple):
 
 
 class UnmeantDeletions:
-    """What is deleted `after` a change and not `before` it. `cascades` are the deletions that it only starts."""
+    """What is deleted `after` a change and not `before` it, including the deletions that it only starts."""
 
-    def __init__(
-        self, before: SimulationResult, after: SimulationResult, cascades: Sequence[Cascade], base: ManifestSet
-    ) -> None:
+    def __init__(self, before: SimulationResult, after: SimulationResult, base: ManifestSet) -> None:
         self._before = before
         self._after = after
-        self._cascades = cascades
+        self._cascades = after.cached(find_cascades)
         self._base = base
         self._loaded = after.api_state.loaded
 
@@ -73,7 +71,7 @@ class UnmeantDeletions:
 
     def claims(self) -> Iterator[UndeclaredClaim]:
         """Yield the erased PVCs, apart from those that are reported because their data is still needed."""
-        erased = [each for each in erased_by_release(self._after, self._cascades) if not each.evidence]
+        erased = [each for each in self._after.cached(erased_by_release) if not each.evidence]
         if not erased:
             return
         lost_anyway = {loss.name for loss in lost_claims(self._before.api_state, self._before.leaving_pods)}

@@ -1,6 +1,7 @@
 """A gate's last guard fails for what the change loses, whoever owns it, and for nothing that the author meant."""
 
 import json
+import re
 
 import pytest
 
@@ -168,3 +169,15 @@ def test_deleted_namespace_takes_its_pods():
     report = cli.ask_json("simulate --no-fixes --delete namespace/shop", [*CLUSTER, *WEB]).report
 
     assert [each["workload"] for each in report["removed"]] == ["shop/Deployment/web"] * 3
+
+
+@pytest.mark.parametrize("output", ["table", "markdown"])
+@pytest.mark.parametrize("fixes", [(), ("--no-fixes",)])
+def test_report_says_how_to_accept_displaced_pods(fixes, output):
+    gate([*TRAINER, *WEB], [], [CLAIM])
+    command = ("gate", "-f", "head.json", "--base", "base.json", "-c", "cluster.json", "-o", output, *fixes)
+
+    (value,) = re.findall(r"--allow-caveat (lost-by-change=[\w/]+)", cli.run(*command).text)
+
+    assert value == "lost-by-change=shop/Deployment/web"
+    assert cli.run(*command, "--allow-caveat", value).exit_code == 0

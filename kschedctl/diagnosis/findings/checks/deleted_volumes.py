@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.deletion import Deletion, Trigger
-from kschedctl.diagnosis.findings.acceptance import accepting_options
 from kschedctl.diagnosis.findings.checks.kinds import gap_findings
 from kschedctl.diagnosis.findings.deletion_words import safe_way, what_happens
 from kschedctl.diagnosis.findings.finding import Finding, Prominence, Weight, blocker_if
@@ -82,8 +81,8 @@ def release_deletions(scenario: CheckedScenario) -> Iterator[Finding]:
     spec = scenario.result.spec
     if not (spec.manifests or spec.pruned or (spec.release and spec.release.base_objects)):
         return
-    cascades = find_cascades(scenario.result)
-    erased = erased_by_release(scenario.result, cascades)
+    cascades = scenario.result.cached(find_cascades)
+    erased = scenario.result.cached(erased_by_release)
     if needed := [claim for claim in erased if claim.evidence]:
         yield _erased_data(needed)
         if needed[0].loss.kind is not LossKind.DATA:  # The reclaim policy may be unknown.
@@ -110,9 +109,7 @@ def _erased_data(erased: Sequence[ErasedClaim]) -> Finding:
         keys,
         weight=blocker_if(first.loss.kind is LossKind.DATA),
         evidence=map(as_sentence, filter(None, [cause, first.evidence, *clauses[1:]])),
-        next_step=step
-        if is_race
-        else f"{step}. To delete the data, pass {accepting_options(VOLUME_DELETED.id, keys)}",
+        next_step=step,
     )
 
 

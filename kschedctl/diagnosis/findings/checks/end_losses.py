@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.control_plane.workloads import WorkloadKey
-from kschedctl.diagnosis.findings.acceptance import accepting_options
 from kschedctl.diagnosis.findings.checks.deleted_volumes import (
     POSSIBLE_DELETION,
     VOLUME_DELETED,
@@ -60,9 +58,7 @@ def displaced_pods(displaced: Sequence[Displacement]) -> Finding:
         step += f", or lower the priority of {preemptors}"
     if others := keys[1:]:
         evidence.append(as_sentence(f"{titles_of(others)} would lose running pods too"))
-    return _DISPLACED.finding(
-        text, keys, blocks=keys, evidence=evidence, next_step=_or_accept(step, LOST_BY_CHANGE.id, keys)
-    )
+    return _DISPLACED.finding(text, keys, blocks=keys, evidence=evidence, next_step=step)
 
 
 def undeclared_data(claims: Sequence[UndeclaredClaim]) -> Iterator[Finding]:
@@ -86,7 +82,7 @@ def undeclared_data(claims: Sequence[UndeclaredClaim]) -> Iterator[Finding]:
                 *map(as_sentence, evidence),
                 _OPERATOR_CHAIN.format(pronoun) if is_deleted and not is_certain else "",
             ],
-            next_step=_or_accept(step or safeguard(losses), VOLUME_DELETED.id, keys if is_certain else ()),
+            next_step=step or safeguard(losses),
         )
 
 
@@ -107,9 +103,7 @@ def bystanders(found: Sequence[Bystander]) -> Iterator[Finding]:
                 *map(as_sentence, evidence),
                 _OPERATOR_CHAIN.format(pronoun) if is_deleted and not is_certain else "",
             ],
-            next_step=_or_accept(
-                step or f"Keep {holder.in_words} in the manifests", LOST_BY_CHANGE.id, keys if is_certain else ()
-            ),
+            next_step=step or f"Keep {holder.in_words} in the manifests",
         )
 
 
@@ -125,10 +119,5 @@ def awaiting_sync(cascade: Cascade) -> Iterator[Finding]:
         keys,
         weight=blocker_if(is_certain),
         evidence=[as_sentence(cause)],
-        next_step=_or_accept(step, LOST_BY_CHANGE.id, keys if is_certain else ()),
+        next_step=step,
     )
-
-
-def _or_accept(step: str, check_id: str, keys: Sequence[WorkloadKey]) -> str:
-    """A report says by itself how to accept a doubt, but not a failure."""
-    return f"{step}. To accept the loss, pass {accepting_options(check_id, keys)}" if keys else step
