@@ -1,7 +1,7 @@
 """Put to the admission policies the requests that come with new pods, but that no simulation sends.
 
 Who sends them differs between clusters, so only a denial that holds for any user counts. Even that is uncertain: the
-scheduler may choose another node, and a rollout controller may add to its ReplicaSet.
+scheduler may choose another node, and a rollout controller or an operator may add to its workload.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import find_
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.findings.checks.admission import ADMISSION_POLICY, write_findings
 from kschedctl.diagnosis.findings.finding import Finding
+from kschedctl.diagnosis.findings.operator_writes import operator_writes
 from kschedctl.diagnosis.findings.registry import runs_on
 from kschedctl.diagnosis.findings.requested_pods import requested_pods
 from kschedctl.diagnosis.findings.subjects import CreatedPods
@@ -38,6 +39,8 @@ def denied_side_requests(created: CreatedPods) -> Iterator[Finding]:
         requests += _bindings(created)
     if any(covers(rule, "CREATE", "apps", "replicasets") for rule in rules):
         requests += _replica_sets(created)
+    if rules and created.manifests:
+        requests += operator_writes(created)
     denied: dict[WorkloadKey, Undecided] = {}
     for request in (request for request in requests if request.workload not in denied):
         violations = created.session.admission_control.admit(request).request.violations

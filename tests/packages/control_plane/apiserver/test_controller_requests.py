@@ -173,3 +173,70 @@ def test_gate_keeps_the_taints_that_a_node_manifest_never_had(has_base, expected
     base = [manifest | {"spec": node["spec"]}]
 
     assert cli.ask_json(command, [*NODES, *BYSTANDER, node], release, base=base).report["verdict"] == expected
+
+
+def prometheus(replicas, **spec):
+    return m.manifest("monitoring.coreos.com/v1", "Prometheus", "main", "shop", spec={"replicas": replicas, **spec})
+
+
+def prometheus_stateful_set():
+    spec = m.pod_spec(100)
+    spec["containers"][0]["name"] = "prometheus"
+    live = labeled(m.stateful_set("prometheus-main", 2, spec), {"team": "metrics"})
+    owner = {"apiVersion": "monitoring.coreos.com/v1", "kind": "Prometheus", "name": "main", "controller": True}
+    live["metadata"]["ownerReferences"] = [owner]
+    return running(live, "a1", "b1")
+
+
+SMALL_PODS = (
+    "object.spec.template.spec.containers.all(c, "
+    "!quantity(c.resources.?requests.?cpu.orValue('0')).isGreaterThan(quantity('500m')))"
+)
+
+
+@pytest.mark.parametrize("live", [[], prometheus_stateful_set()], ids=["new", "running"])
+@pytest.mark.parametrize(
+    ("expression", "denied", "allowed"),
+    [
+        ("object.spec.replicas <= 3", prometheus(4), prometheus(3)),
+        (SMALL_PODS, *(prometheus(2, resources={"requests": {"cpu": cpu}}) for cpu in ("600m", "500m"))),
+    ],
+    ids=["replicas", "requests"],
+)
+def test_policy_may_deny_the_workload_of_an_operator(live, expression, denied, allowed):
+    def codes(resource, resources):
+        cluster = [*NODES, *BYSTANDER, *live, *policy("size", resources, expression)]
+        return {each["code"] for each in Case("simulate", cluster, [resource]).report()["findings"]}
+
+    assert "admission-policy" in codes(denied, ["statefulsets"])
+    assert "admission-policy" not in codes(allowed, ["statefulsets"]) | codes(denied, ["deployments"])
+
+
+def test_update_by_an_operator_keeps_what_it_has_added():
+    cluster = [*prometheus_stateful_set(), *policy("teams", ["statefulsets"], "'team' in object.metadata.labels")]
+
+    report = Case("simulate", [*NODES, *BYSTANDER, *cluster], [prometheus(3)]).report()
+
+    assert "admission-policy" not in {each["code"] for each in report["findings"]}
+
+
+def needing_preemption(filler_cpu):
+    """Return an urgent pod, and fillers on the other nodes that can wait on any node."""
+    urgent = m.deployment("api", 1, m.pod_spec(3000, priorityClassName="urgent", priority=10))
+    filler = m.deployment("batch", 2, m.pod_spec(filler_cpu))
+    return [URGENT, *running(urgent, "a1"), *running(filler, "b1", "c1")]
+
+
+@pytest.mark.parametrize("command", ["gate --survive nodes=1", "gate --survive zones=1", "check"])
+@pytest.mark.parametrize(
+    ("filler_cpu", "expression", "is_doubted"),
+    [(1500, "oldObject.metadata.labels.app != 'batch'", True), (1500, "true", False), (500, "false", False)],
+)
+def test_policy_may_deny_a_preemption_in_an_outage(command, filler_cpu, expression, is_doubted):
+    only_scheduler = f"{IS_CONTROLLER} || {expression}"
+    cluster = [*NODES, *BYSTANDER, *needing_preemption(filler_cpu), *deletion_policy("pods", only_scheduler)]
+
+    report = Case(command, cluster, []).report()
+
+    assert ("admission-policy" in {each["code"] for each in report["findings"]}) == is_doubted
+    assert (report["verdict"] == "yes") != is_doubted
