@@ -29,15 +29,23 @@ def uneven_labels(nodes: Sequence[Node]) -> set[str]:
 
 def kubectl_labels(nodes: Sequence[Node]) -> set[str]:
     """Return the label keys that only kubectl manages on the newest nodes of a pool, which show its template best."""
-    newest = max((node.metadata.creation_timestamp or "" for node in nodes), default="")
     return {
         key
-        for node in nodes
-        if (node.metadata.creation_timestamp or "") == newest
+        for node in _newest(nodes)
         for key in node.kschedctl_kubectl_labels
         if (key, node.metadata.labels.get(key)) != pool_label(node)  # a node without it would not be in the pool
         if key in node.metadata.labels
     }
+
+
+def outdated_labels(copy: Node, nodes: Sequence[Node]) -> set[str]:
+    """Return the label keys that a copy of one node of a pool does not share with the newest nodes."""
+    return uneven_labels([copy, *_newest(nodes)]) & uneven_labels(nodes) & copy.metadata.labels.keys()
+
+
+def _newest(nodes: Sequence[Node]) -> list[Node]:
+    latest = max((node.metadata.creation_timestamp or "" for node in nodes), default="")
+    return [node for node in nodes if (node.metadata.creation_timestamp or "") == latest]
 
 
 def required_labels(spec: PodSpec, node: Node, keys: set[str]) -> set[str]:

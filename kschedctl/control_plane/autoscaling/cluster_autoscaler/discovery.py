@@ -23,7 +23,7 @@ from kschedctl.control_plane.autoscaling.results import GroupBackoff
 from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
 from kschedctl.control_plane.scheduler.framework.versions import Version
 from kschedctl.control_plane.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
-from kschedctl.control_plane.workloads.uneven_labels import kubectl_labels
+from kschedctl.control_plane.workloads.uneven_labels import kubectl_labels, outdated_labels
 from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, NodeGroupStatus, resolve_priorities
 from kschedctl.objects.node import Node
@@ -189,6 +189,7 @@ class _GroupFinder:
         templates = group_templates(replace(entry, name=name), sample_nodes, self._flags, self._cluster_labels)
         self._validate_entry(entry, name, has_sample_nodes=bool(sample_nodes), has_templates=bool(templates))
         copied_nodes = () if entry.template.allocatable else sample_nodes
+        outdated_keys = {key for template in templates for key in outdated_labels(template.node, sample_nodes)}
         target_size = max(status.target or 0, len(member_nodes))
         registered_count = target_size if status.registered is None else max(status.registered, len(member_nodes))
         upcoming_count = max(target_size - registered_count - status.long_unregistered, 0)
@@ -209,6 +210,7 @@ class _GroupFinder:
             declares_taints=entry.template.taints is not None,
             declared_labels=frozenset(entry.template.labels),
             kubectl_labels=frozenset(kubectl_labels(sample_nodes).difference(entry.template.labels)),
+            outdated_labels=frozenset(outdated_keys.difference(entry.template.labels)),
         )
 
     def _validate_entry(self, entry: GroupEntry, name: str, *, has_sample_nodes: bool, has_templates: bool) -> None:

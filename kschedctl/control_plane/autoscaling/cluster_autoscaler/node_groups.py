@@ -45,6 +45,7 @@ class AutoscaledGroup(Struct, frozen=True, eq=False):
         declares_taints: Whether `--node-groups` sets its taints.
         declared_labels: The keys of the labels that `--node-groups` sets.
         kubectl_labels: The keys of the other labels of its templates that only kubectl has set on its nodes.
+        outdated_labels: The keys of those that its newest nodes lack, or have with another value.
     """
 
     name: str
@@ -62,6 +63,7 @@ class AutoscaledGroup(Struct, frozen=True, eq=False):
     declares_taints: bool = False
     declared_labels: frozenset[str] = frozenset()
     kubectl_labels: frozenset[str] = frozenset()
+    outdated_labels: frozenset[str] = frozenset()
     backoff: GroupBackoff | None = None
 
 

@@ -257,7 +257,7 @@ class ScaleUpRound:
         for group_name in added_by_group:
             candidate = self._usable_candidates[group_name]
             yield from candidate.group.assumptions
-            yield from self._kubectl_label_caveats(candidate)
+            yield from self._label_caveats(candidate)
             if pool := _gke_pool(candidate):
                 yield from self._gke_total_limit_caveats(pool, added_by_group)
             elif any(fit.schedulable_classes != candidate.best_fit.schedulable_classes for fit in candidate.zone_fits):
@@ -266,15 +266,17 @@ class ScaleUpRound:
                     "Cluster Autoscaler cannot choose the zone, so they may stay pending"
                 )
 
-    def _kubectl_label_caveats(self, candidate: GroupCandidate) -> Iterator[str]:
+    def _label_caveats(self, candidate: GroupCandidate) -> Iterator[str]:
         """The real autoscaler copies such a label too, and so adds a node that the pods cannot use."""
-        keys = set(candidate.group.kubectl_labels)
+        group = candidate.group
         fit = candidate.best_fit
-        specs = (self._equivalence_groups[index][0].pod.spec for index in fit.schedulable_classes if keys)
-        for key in sorted({key for spec in specs for key in required_labels(spec, fit.template.node, keys)}):
+        reasons = dict.fromkeys(group.outdated_labels, "its newest nodes do not share")
+        reasons |= dict.fromkeys(group.kubectl_labels, "only kubectl has set")
+        specs = (self._equivalence_groups[index][0].pod.spec for index in fit.schedulable_classes if reasons)
+        for key in sorted({key for spec in specs for key in required_labels(spec, fit.template.node, set(reasons))}):
             yield (
-                f"the new nodes of node group {candidate.group.name} may lack the label {key}, which only kubectl has "
-                "set; first set it in the group's settings"
+                f"the new nodes of node group {group.name} may lack the label {key}, which {reasons[key]}; "
+                "first set it in the group's settings"
             )
 
     def _gke_total_limit_caveats(self, pool: str, added_by_group: Counter[str]) -> Iterator[str]:

@@ -6,8 +6,9 @@ from tests.support import cli
 from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.cases import patched
+from tests.support.cases import labeled, patched
 from tests.support.input_files import write_list
+from tests.support.moving_clusters import deployment
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -107,3 +108,18 @@ def test_snapshot_keeps_who_manages_the_label(flags):
     report = cli.run("drain", "*", "--replace", "-c", "snapshot.json", "--no-fixes", "-o", "json").report
 
     assert "upgrade-loses-labels" in {finding["code"] for finding in report["findings"]}
+
+
+@pytest.mark.parametrize(
+    ("ages", "template", "expected"),
+    [((900, 600), {}, "unknown"), ((600, 900), {}, "yes"), ((900, 600), {"labels": {"rack": "a1"}}, "yes")],
+    ids=["an old node has it", "the newest node has it", "the group declares it"],
+)
+def test_node_of_cluster_autoscaler_may_lack_a_label_in_which_the_group_differs(ages, template, expected):
+    nodes = [labeled(s.node(name, age), {"rack": name}) for name, age in zip(("a1", "a2"), ages, strict=True)]
+    groups = ca.groups_file({"name": "main", "maxSize": 5, "nodeSelector": {"pool": "general"}, "template": template})
+    objects = [*nodes, *deployment("other", ["a1"], 100), m.pdb("none", minAvailable=1)]
+    release = [m.deployment("web", 2, m.pod_spec(3000, nodeSelector={"rack": "a1"}))]
+    command = "gate --autoscale --node-groups groups.json --no-fixes"
+
+    assert cli.ask_json(command, objects, release, groups=groups).report["verdict"] == expected
