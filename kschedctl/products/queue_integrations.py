@@ -21,9 +21,6 @@ class QueueIntegration(ProductFact, frozen=True):
     group_label: str = ""
 
 
-CONFIGURATION_KEY: Final = "controller_manager_config.yaml"
-CONFIGURATION_GROUP: Final = "config.kueue.x-k8s.io"
-"""The key of the ConfigMap that configures Kueue, and the API group of its content."""
 _DEFAULTS: Final = "kubernetes-sigs/kueue v0.17.8: config/components/manager/controller_manager_config.yaml"
 
 QUEUE_INTEGRATIONS: Final = (

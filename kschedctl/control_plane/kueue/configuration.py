@@ -38,3 +38,26 @@ def further_charges(configuration: Field, workload: WorkloadInfo) -> Iterator[st
     has_claims = any(pod_set.template.spec.resource_claims for pod_set in workload.source.spec.pod_sets)
     if has_claims and configuration.at("resources.deviceClassMappings").items:
         yield "the quota for devices"
+
+
+def blocks_admission(configuration: Field) -> bool:
+    """Follow `blockForPodsReady`. Only v1beta1 has a switch for the feature, and there blocking is the default."""
+    settings = configuration["waitForPodsReady"]
+    if _is_v1beta1(configuration):
+        return settings["enable"].is_true and not settings["blockAdmission"].is_false
+    return settings["blockAdmission"].is_true
+
+
+def shares_fairly(configuration: Field) -> bool:
+    """Follow `fairsharing.Enabled`."""
+    settings = configuration["fairSharing"]
+    return settings["enable"].is_true if _is_v1beta1(configuration) else settings.is_set
+
+
+def has_elastic_jobs(configuration: Field) -> bool:
+    """Return whether the feature gate for elastic jobs is switched on."""
+    return configuration["featureGates"]["ElasticJobsViaWorkloadSlices"].is_true
+
+
+def _is_v1beta1(configuration: Field) -> bool:
+    return configuration["apiVersion"].text.endswith("/v1beta1")

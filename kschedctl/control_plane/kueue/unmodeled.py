@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cached_property
+from typing import Final
 
 from kschedctl.control_plane.admission.validation.field import Field
+from kschedctl.control_plane.kueue.configuration import blocks_admission, has_elastic_jobs, shares_fairly
 from kschedctl.control_plane.kueue.manager import QueueManager
 from kschedctl.control_plane.kueue.quota_tree import QueueNode, QuotaNode
 from kschedctl.control_plane.kueue.workload_info import WorkloadInfo
@@ -25,13 +27,25 @@ from kschedctl.objects.kueue import (
 from kschedctl.products.add_on_versions import KUEUE, KUEUE_DEFAULTS, NEWEST_KNOWN_KUEUE
 
 _JOB_TYPES: dict[str, type[Job | StatefulSet]] = {"Job": Job, "StatefulSet": StatefulSet}
+_START_SECONDS: Final = 120
+_ELASTIC_JOB: Final = "kueue.x-k8s.io/elastic-job"
+_BLOCKED_ADMISSION: Final = "waiting for all admitted workloads to be in PodsReady condition"
+"""What `waitForPodsReadyIfBlocked` records in the Workload that is next."""
 
 
 class UnmodeledFeatures:
-    """Finds the evidence for such features. The manager must not change while it is in use."""
+    """Finds the evidence for such features.
 
-    def __init__(self, manager: QueueManager) -> None:
+    Args:
+        manager: The queues, which must not change while this is in use.
+        configuration: That of Kueue. It is unset if the input lacks it.
+        now: The time of the input in nanoseconds since 1970, if it has one.
+    """
+
+    def __init__(self, manager: QueueManager, configuration: Field, now: int | None) -> None:
+        self._now = now
         self._manager = manager
+        self._configuration = configuration
         self._transformations: dict[QueueNode, str] = {}
         self._version = KUEUE.version(manager.objects.all(Deployment))
         self._own_namespaces = {obj.namespace for obj in manager.objects.all(Deployment) if KUEUE.version([obj])}
@@ -59,6 +73,10 @@ class UnmodeledFeatures:
         if defaults := [row for row in KUEUE_DEFAULTS if row.holds_in(self._version)]:
             traits = set(self._traits(workload, queue))
             yield from (f"Kueue {version} {row.effect}, which" for row in defaults if traits.intersection(row.traits))
+        if is_admitted and (unready := self._blocking_workload):
+            yield f"waitForPodsReady, which admits nothing while Workload {unready.source.full_name} has unready pods,"
+        if has_elastic_jobs(self._configuration) and _ELASTIC_JOB in self._traits(workload, queue):
+            yield "the admission of an elastic job in slices"
         rules = queue.spec.admission_checks_strategy.admission_checks
         checks = [rule.name for rule in rules if not rule.on_flavors or set(flavors) & set(rule.on_flavors)]
         for check in (*queue.spec.admission_checks, *checks) if is_admitted else ():
@@ -66,6 +84,8 @@ class UnmodeledFeatures:
         competes = queue.root in self._contested_trees if is_admitted else workload.waiting.code.is_temporary
         if competes and (evidence := fair_sharing_evidence(self._manager, queue)):
             yield f"fair sharing in {evidence}"
+        elif competes and queue.parent and shares_fairly(self._configuration):
+            yield "fair sharing in Kueue's configuration"
         if is_admitted or workload.waiting.code.depends_on_requests:
             if queue not in self._transformations:
                 self._transformations[queue] = _transformed_resource(queue)
@@ -91,17 +111,28 @@ class UnmodeledFeatures:
         device_resources = {device_class.spec.extended_resource_name for device_class in objects.all(DeviceClass)}
         if any(device_resources.intersection(pod_set.requests) for pod_set in workload.pod_sets):
             yield "devices"
-        conditions = (condition for admitted in queue.admitted for condition in admitted.source.status.conditions)
         is_waiting = workload.assigned is None and workload.waiting.code.is_temporary
-        if is_waiting and any(
-            (condition.type, condition.status) == ("PodsReady", "False") for condition in conditions
-        ):
+        if is_waiting and any(map(_has_unready_pods, queue.admitted)):
             yield "waits for unready pods"
         default_class = objects.find(WorkloadPriorityClass, "default")
         has_priority = source.status.conditions or PRIORITY_CLASS_LABEL in source.metadata.labels
         is_defaulted = default_class and not has_priority and default_class.value != workload.priority
         if is_defaulted and queue.root in self._contested_trees:
             yield "competes without a priority class"
+
+    @cached_property
+    def _blocking_workload(self) -> WorkloadInfo | None:
+        """An admitted Workload that every admission waits for, in all ClusterQueues."""
+        workloads = self._manager.workloads.values()
+        messages = (condition.message for each in workloads for condition in each.source.status.conditions)
+        if not (blocks_admission(self._configuration) or _BLOCKED_ADMISSION in messages):
+            return None
+        unready = (each for each in workloads if each.assigned is not None and _has_unready_pods(each))
+        return next((each for each in unready if not self._is_starting(each)), None)
+
+    def _is_starting(self, workload: WorkloadInfo) -> bool:
+        """Return whether a Workload got its quota so recently that its pods need not be ready."""
+        return self._now is not None and self._now / 10**9 - workload.reserved_at < _START_SECONDS
 
     @cached_property
     def _contested_trees(self) -> set[QuotaNode]:
@@ -113,6 +144,11 @@ class UnmodeledFeatures:
             if workload.cluster_queue in queues
             and (workload.preemptions or (workload.assigned is None and workload.waiting.code.is_temporary))
         }
+
+
+def _has_unready_pods(workload: WorkloadInfo) -> bool:
+    source = workload.source
+    return source.status.admission is not None and source.condition("PodsReady", "False") is not None
 
 
 def manifest_traits(manifest: Field, namespace: str, live: ObjectStore) -> Iterator[str]:

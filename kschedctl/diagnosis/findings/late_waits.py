@@ -14,6 +14,7 @@ from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
 from kschedctl.objects.reporting.wording import describe_command
 from kschedctl.objects.text.phrases import as_sentence, duration_phrase, duration_rounded_up
 from kschedctl.objects.text.units import amount_phrase
+from kschedctl.products.config_map_settings import SYNC_TIMEOUT
 from kschedctl.simulation.state.timing import AGENT_SECONDS, Deadline, Holder, Lack, LateWait
 
 _NEEDS: Final = {Lack.CAPACITY: "capacity", Lack.QUOTA: "quota", Lack.VOLUME: "volume"}
@@ -81,7 +82,8 @@ def _message(wait: LateWait) -> str:
     time = duration_rounded_up(wait.seconds)
     if wait.limit is Deadline.HELM or wait.holder is None:
         tool = wait.helm.resource.in_words if wait.helm and wait.helm.resource else "Helm"
-        return f"{wait.workload.in_words} may take {time}, but {tool} waits only {_exact(wait.deadline)}"
+        others = " and the other sync waves" if wait.other_wave_seconds else ""
+        return f"{wait.workload.in_words}{others} may take {time}, but {tool} waits only {_exact(wait.deadline)}"
     event = f"after {wait.trial.title}, " if wait.trial else ""
     holder = "that pod" if wait.holder.key == wait.pod else f"pod {'/'.join(wait.holder.key)}"
     return f"{event}{_pod_in_words(wait)} may wait {time} for {holder} to terminate"
@@ -134,7 +136,7 @@ def _step(wait: LateWait) -> str:
 def _raise_timeout(wait: LateWait) -> str:
     assert wait.helm is not None
     owner = f" of {wait.helm.resource.in_words}" if wait.helm.resource else ""
-    owner = " in argocd-cmd-params-cm" if wait.helm.is_sync else owner
+    owner = f" in {SYNC_TIMEOUT.config_map}" if wait.helm.is_sync else owner
     return f"Raise {wait.helm.setting}{owner} to more than {wait.seconds:.0f}s"
 
 

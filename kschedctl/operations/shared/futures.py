@@ -33,6 +33,7 @@ from kschedctl.simulation.store import Key, pod_key
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.motion.finish import Finish, FinishedCluster, finished_cluster
 from kschedctl.whatif.motion.first_attempts import BindFirst, FirstAttempts, untried_pods
+from kschedctl.whatif.motion.moved_pods import stand_ins_for_moved_pods
 from kschedctl.whatif.motion.under_way import Motion, MotionKind, find_motions
 from kschedctl.whatif.orders import ENOUGH_SLACK, numbered_order, slack_of
 from kschedctl.whatif.simulate import SimulationResult
@@ -49,6 +50,8 @@ _MOVING_KINDS: Final = (MotionKind.ROLLOUT, MotionKind.DRAIN, MotionKind.EVICTIO
 _MAX_COMBINED: Final = 4
 _MAX_SINGLED_OUT: Final = 8
 """Each state costs a simulation. With these two limits, there are at most 17."""
+_MAX_EXHAUSTED: Final = 6
+"""So many are tried in all 63 combinations if the answer depends on the capacity that they move."""
 
 
 def motions_in(cluster: Cluster) -> list[Motion]:
@@ -122,13 +125,38 @@ class Futures:
         """The guesses to try first."""
         return frozenset(motion for motion in self.uncertain if motion.is_expected)
 
-    def combinations(self) -> list[Guesses]:
+    @property
+    def moving(self) -> list[Motion]:
+        """The uncertain operations that move pods."""
+        return [motion for motion in self.uncertain if motion.kind in _MOVING_KINDS]
+
+    @property
+    def can_try_all_combinations(self) -> bool:
+        """Whether so few operations move pods that `combinations` can list them all."""
+        return len(self.moving) <= _MAX_EXHAUSTED
+
+    def combinations(self, *, is_exhaustive: bool = False) -> list[Guesses]:
         """Return the other states in which some operations move pods, and none that only frees capacity finishes."""
-        moving = [motion for motion in self.uncertain if motion.kind in _MOVING_KINDS]
-        taking = frozenset(motion for motion in self.uncertain if motion.takes_capacity and motion not in moving)
-        sizes = _combined_sizes(len(moving))
-        states = (taking.union(some) for size in sizes for some in combinations(moving, size))
+        moving = self.moving
+        sizes = range(1, len(moving) + 1) if is_exhaustive else _combined_sizes(len(moving))
+        states = (self._only_taking.union(some) for size in sizes for some in combinations(moving, size))
         return [guesses for guesses in states if guesses != self.expected]
+
+    def crowded_cluster(self) -> Cluster | None:
+        """Return a state that stands for those which `combinations` leaves out, if there are any.
+
+        Each node has the pods that it has either before or after the operations that move pods.
+        """
+        if len(self.moving) <= _MAX_COMBINED:
+            return None
+        finished = self._only_taking.union(self.moving)
+        before, after = (self._finished_with(guesses).objects for guesses in (self._only_taking, finished))
+        return self._with_objects([*after, *stand_ins_for_moved_pods(before, after)], self._lingering(finished))
+
+    @property
+    def _only_taking(self) -> Guesses:
+        """The operations that take capacity without moving pods."""
+        return frozenset(each for each in self.uncertain if each.takes_capacity and each.kind not in _MOVING_KINDS)
 
     def cluster(self, guesses: Guesses, kept_pods: Iterable[Key] = ()) -> Cluster:
         """Return a state, with the note on what it assumes. The `kept_pods` never free their capacity."""

@@ -42,6 +42,7 @@ class HelmWait(Struct, frozen=True):
         resource: The HelmRelease, Kustomization or Application, unless a command line runs Helm.
         setting: The flag, or the field of that resource, which sets the timeout.
         checks_again: Whether the rollout goes on after the timeout, and a later check can succeed.
+        wave: The phase and the wave of a sync. All waves of one Application share the timeout.
     """
 
     seconds: float
@@ -49,11 +50,12 @@ class HelmWait(Struct, frozen=True):
     resource: WorkloadKey | None = None
     setting: str = "--timeout"
     checks_again: bool = False
+    wave: tuple[int, int] | None = None
 
     @property
     def is_sync(self) -> bool:
         """Whether Argo CD waits, within the timeout of a sync."""
-        return self.resource is not None and self.resource.kind == "Application"
+        return self.wave is not None
 
 
 class Timing(Struct, frozen=True):
@@ -76,6 +78,19 @@ class Timing(Struct, frozen=True):
     pending_pods: frozenset[Key] = frozenset()
     ending_pods: Mapping[Key, EndingPod] = {}
     has_trials: bool = False
+
+    def with_other_waves(self, seconds: Mapping[WorkloadKey, float]) -> dict[WorkloadKey, float]:
+        """Add to the time of each awaited workload that of the slowest one in every other wave of its sync."""
+        waits = {key: self.helm_waits[key] for key in seconds}
+        slowest: dict[WorkloadKey | None, dict[tuple[int, int], float]] = {}
+        for key, wait in waits.items():
+            if wait.wave is not None:
+                waves = slowest.setdefault(wait.resource, {})
+                waves[wait.wave] = max(waves.get(wait.wave, 0), seconds[key])
+        return {
+            key: seconds[key] + sum(time for wave, time in slowest.get(wait.resource, {}).items() if wave != wait.wave)
+            for key, wait in waits.items()
+        }
 
 
 _NO_MANIFESTS: Final = Timing()
@@ -192,6 +207,7 @@ class LateWait(Struct, frozen=True, kw_only=True):
         holder: The pod that it waits for. None if only `minReadySeconds` exceeds Helm's timeout.
         lack: What it needs of that pod.
         seconds: The wait. For Helm's timeout, it is the time that all pods of the workload need.
+        other_wave_seconds: The part of that which the other waves of a sync take.
         retry_seconds: How much later its controller may try again, after a quota has refused the pod.
         deadline: The seconds that it may wait.
         limit: Where that deadline comes from.
@@ -211,6 +227,7 @@ class LateWait(Struct, frozen=True, kw_only=True):
     holder: Holder | None
     lack: Lack
     seconds: float
+    other_wave_seconds: float = 0
     retry_seconds: float = 0
     deadline: float
     limit: Deadline

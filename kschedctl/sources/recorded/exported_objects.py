@@ -1,22 +1,22 @@
 """The objects of an export that a manifest can collide with, and whose fields no simulation reads.
 
 They stay in memory as JSON, and no snapshot stores them. Of a ConfigMap's or a Secret's value, only a
-fingerprint is kept, except for Kueue's configuration.
+fingerprint is kept, except for the settings that a check reads.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
+from itertools import chain
 from typing import Any, Final
 
 import msgspec
 
 from kschedctl.objects.kinds import Kind
 from kschedctl.objects.meta import TopLevel
-from kschedctl.products.queue_integrations import CONFIGURATION_GROUP, CONFIGURATION_KEY
+from kschedctl.products.config_map_settings import CONFIG_MAP_SETTINGS, ConfigMapSetting
 from kschedctl.sources.applied.fingerprints import with_fingerprints
-from kschedctl.sources.parsing.untyped_data import mapping_at
 
 _Source = Mapping[str, Any] | msgspec.Raw | memoryview
 _Key = tuple[str, str, str, str]
@@ -41,16 +41,16 @@ class ExportedObjects(msgspec.Struct, frozen=True):
     """The objects, by identity. Of several copies, the last one counts."""
 
     _encoded: dict[_Key, bytes] = {}
-    kueue_configurations: dict[_Key, str] = {}
+    _settings: dict[tuple[str, _Key], str] = {}
 
     def __bool__(self) -> bool:
         return bool(self._encoded)
 
     def __add__(self, other: ExportedObjects) -> ExportedObjects:
-        return ExportedObjects(self._encoded | other._encoded, self.kueue_configurations | other.kueue_configurations)
+        return ExportedObjects(self._encoded | other._encoded, self._settings | other._settings)
 
     def add(self, api_version: str, kind: str, source: _Source) -> None:
-        """Keep an object, unless it is malformed. Of those that a controller owns, pods read only data."""
+        """Keep an object, unless it is malformed. Of those that a controller owns, pods and PVCs read only data."""
         with suppress(*_ERRORS):
             encoded = msgspec.json.encode(source) if isinstance(source, Mapping) else bytes(source)
             metadata = msgspec.json.decode(encoded, type=_Named).metadata
@@ -58,9 +58,10 @@ class ExportedObjects(msgspec.Struct, frozen=True):
             if (api_version, kind) in _DATA_TYPES:
                 document = _decoded(encoded) | {"kind": kind}
                 self._encoded[key] = msgspec.json.encode(with_fingerprints(document))
-                if CONFIGURATION_GROUP in (text := str(mapping_at(document, "data").get(CONFIGURATION_KEY))):
-                    self.kueue_configurations[key] = text
-            elif not metadata.owner_references:
+                for setting in CONFIG_MAP_SETTINGS:
+                    if (text := setting.value_in(document)) is not None:
+                        self._settings[setting.key, key] = text
+            elif not metadata.owner_references or kind == "VolumeSnapshot":
                 self._encoded[key] = encoded
 
     def add_simulated(self, obj: TopLevel, kind: Kind, source: _Source) -> None:
@@ -81,6 +82,12 @@ class ExportedObjects(msgspec.Struct, frozen=True):
         # The items of a typed List do not repeat its type.
         document = {"apiVersion": api_version, "kind": kind} | _decoded(encoded or b"")
         return document if "metadata" in document and document["apiVersion"] == api_version else None
+
+    def setting(self, setting: ConfigMapSetting, manifests: Iterable[Mapping[str, Any]]) -> str:
+        """Return a setting from some manifests, or else from the export. It is empty if neither has it."""
+        live = (text for (key, _), text in self._settings.items() if key == setting.key)
+        written = (text for text in map(setting.value_in, manifests) if text is not None)
+        return next(chain(written, live), "")
 
     def of_kind(self, group: str, kind: str, *, name_suffix: str = "") -> Iterator[dict[str, Any]]:
         """Yield the objects of a kind whose names have a suffix."""

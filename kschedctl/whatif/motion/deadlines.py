@@ -22,6 +22,7 @@ from kschedctl.products.rollout_controllers import ROLLOUT_CONTROLLERS
 from kschedctl.products.sync_errors import RENDERED
 from kschedctl.simulation.state.timing import HelmWait, Timing, deadline_of
 from kschedctl.simulation.store import Store
+from kschedctl.sources.recorded.exported_objects import ExportedObjects
 from kschedctl.whatif.motion.pre_stop import sleep_seconds
 from kschedctl.whatif.motion.sync_timeout import sync_waits
 
@@ -45,7 +46,7 @@ class _HelmAction(NamedTuple):
         return self.waits and not isinstance(obj, CronJob) and (self.waits_for_jobs or not isinstance(obj, Job))
 
 
-def timing_of(release: ManifestSet, cluster: Store) -> Timing:
+def timing_of(release: ManifestSet, cluster: Store, exported: ExportedObjects) -> Timing:
     """Return the deadlines and delays that the merged manifests and their deploy tool set."""
     documents = release.documents_by_id()
     min_ready_seconds = {}
@@ -53,7 +54,7 @@ def timing_of(release: ManifestSet, cluster: Store) -> Timing:
         seconds = Field("", documents.get(id(obj))).at("spec.minReadySeconds").number
         if isinstance(obj, StatefulSet | DaemonSet) and seconds > 0:
             min_ready_seconds[workload_key(obj)] = seconds
-    helm_waits = dict((*_health_checks(release), *sync_waits(release, cluster))) | {
+    helm_waits = dict((*_health_checks(release), *sync_waits(release, cluster, exported))) | {
         workload_key(obj): action.wait for obj, action in _helm_actions(release, cluster) if action.awaits(obj)
     }
     return Timing(

@@ -405,3 +405,35 @@ def test_snapshot_stores_the_times_that_tell_what_is_young():
         assert s.ago(0.5) in stored
         assert s.ago(2) in stored
         assert "7200" in stored
+
+
+def moving_between(name, old_node, new_node):
+    """Return two nodes, and a rollout that has started to move two pods of 1500m from one to the other."""
+    old, new = (spec(1500, tag, nodeSelector={m.HOSTNAME: node}) for tag, node in ((1, old_node), (2, new_node)))
+    strategy = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
+    live = s.observed(m.deployment(name, 2, new, strategy=strategy), OLD, replicas=3)
+    nodes = [s.node(node, zone=node[0]) for node in (old_node, new_node)]
+    return [
+        *nodes,
+        live,
+        *revision(live, "old", old, [old_node] * 2),
+        *revision(live, "new", new, [new_node], 1, ready=False),
+    ]
+
+
+@pytest.mark.parametrize("bystanders", [1, 3], ids=["all combinations", "too many"])
+@pytest.mark.parametrize(("cpu", "expected"), [(2000, "unknown"), (1000, "yes")])
+def test_some_of_many_rollouts_may_finish(bystanders, cpu, expected):
+    """Zone x is full only if the two rollouts into it finish, and the two out of it do not."""
+    moves = [
+        ("y1", "x1"),
+        ("y2", "x2"),
+        ("x3", "y3"),
+        ("x4", "y4"),
+        *((f"y{i}a", f"y{i}b") for i in range(bystanders)),
+    ]
+    cluster = [obj for index, move in enumerate(moves) for obj in moving_between(f"app{index}", *move)]
+
+    report = ask("capacity --target 1", cluster, [m.deployment("web", 1, spec(cpu, nodeSelector={m.ZONE: "x"}))])
+
+    assert (report["verdict"], bool(named_by("under-way", report))) == (expected, expected == "unknown")

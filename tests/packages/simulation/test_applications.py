@@ -178,3 +178,43 @@ def test_sync_timeout_limits_a_wave_that_a_later_one_waits_for(timeout, wave, ex
     ]
 
     assert outcome(release, running(m.deployment("web", 2, m.pod_spec(50)), "a1", "a1"))[0] == expected
+
+
+def soaking(name, wave):
+    """Return a Deployment whose one new pod must stay ready for 200 s."""
+    workload = m.deployment(name, 1, m.pod_spec(100), minReadySeconds=200)
+    return annotated(of_application(workload, "shop"), {f"{ARGO}sync-wave": str(wave)})
+
+
+def sync_settings(**data):
+    return m.manifest("v1", "ConfigMap", "argocd-cmd-params-cm", m.NAMESPACE, data=data)
+
+
+def timeout_of(seconds):
+    return sync_settings(**{"controller.sync.timeout.seconds": str(seconds)})
+
+
+LAST_WAVE = annotated(of_application(service("api", 100), "shop"), {f"{ARGO}sync-wave": "9"})
+SOAKED = [obj for name in ("web", "cart") for obj in running(m.deployment(name, 1, m.pod_spec(50)), "a1")]
+
+
+@pytest.mark.parametrize(
+    ("second", "timeout", "expected"),
+    [
+        (soaking("cart", 1), 300, "unknown"),
+        (soaking("cart", 1), 500, "yes"),
+        (soaking("cart", 0), 300, "yes"),
+        (of_application(soaking("cart", 1), "other"), 300, "yes"),
+    ],
+    ids=["two waves", "enough time", "one wave", "another Application"],
+)
+def test_waves_share_the_sync_timeout(second, timeout, expected):
+    assert outcome([timeout_of(timeout), soaking("web", 0), second, LAST_WAVE], SOAKED)[0] == expected
+
+
+@pytest.mark.parametrize(
+    ("live", "applied", "expected"),
+    [(120, [], "unknown"), (300, [], "yes"), (120, [timeout_of(300)], "yes"), (120, [sync_settings()], "yes")],
+)
+def test_sync_timeout_is_read_from_an_export(live, applied, expected):
+    assert outcome([*applied, soaking("web", 0), LAST_WAVE], [*SOAKED, timeout_of(live)])[0] == expected

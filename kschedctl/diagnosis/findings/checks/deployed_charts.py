@@ -103,7 +103,8 @@ def outdated_daemon_pods(settled: SettledCluster) -> Iterator[Finding]:
     """Follow `daemonsetConditions` of kstatus, which wants every pod updated, even under `OnDelete`."""
     result = settled.result
     keys = [each.workload for each in result.rollouts if each.kept_reason and each.workload.kind == "DaemonSet"]
-    helm_waits = timing_of(manifests_of(settled), result.api_state.loaded).helm_waits if keys else {}
+    exported = result.session.admission_inputs.cluster.exported
+    helm_waits = timing_of(manifests_of(settled), result.api_state.loaded, exported).helm_waits if keys else {}
     for key in keys:
         if (wait := helm_waits.get(key)) is None or wait.is_legacy:
             continue

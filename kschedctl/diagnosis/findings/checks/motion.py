@@ -99,6 +99,20 @@ def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool
     )
 
 
+def untried_combinations(motions: Sequence[Motion], problem: str) -> Finding:
+    """Return the unknown for a pass that needs the capacity of more operations than can be combined."""
+    return UNDER_WAY.finding(
+        f"it may depend on {_operations(motions)}",
+        [motion.subject for motion in motions],
+        evidence=[
+            as_sentence(f"If their pods take capacity on both their old and their new nodes, {problem}"),
+            "They are too many to try in every combination.",
+        ],
+        next_step=_wait_step(motions[0]),
+        commands=[_wait_command(motions[0])],
+    )
+
+
 def competing_motions(motions: Sequence[Motion], problem: str) -> Finding:
     """Return the unknown for a change that succeeds after some operations, but not alongside them."""
     return _under_way(motions).finding(

@@ -26,14 +26,16 @@ from kschedctl.objects.kueue import QUEUE_LABEL, ClusterQueue, Cohort, KueueWork
 from kschedctl.objects.reporting.mismatch import Mismatch, mismatch_settings, missing_object
 from kschedctl.objects.text.phrases import as_sentence, format_names, join_with_or, plural
 from kschedctl.products.add_on_versions import KUEUE, KUEUE_MANIFEST_DEFAULTS
-from kschedctl.products.queue_integrations import CONFIGURATION_GROUP, CONFIGURATION_KEY
+from kschedctl.products.config_map_settings import KUEUE_CONFIGURATION
 from kschedctl.simulation.controllers.kueue import QUEUE_KINDS, KueueController, admission_of
 from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.simulation.stages import BlockReason, Stage
 
 if TYPE_CHECKING:
+    from kschedctl.control_plane.apiserver.state import AdmissionInputs
     from kschedctl.control_plane.kueue.unmodeled import UnmodeledFeatures
     from kschedctl.control_plane.kueue.workload_info import WorkloadInfo
+    from kschedctl.simulation.session import Session
     from kschedctl.simulation.workloads.queue_admission import QueueAdmission
 
 QUEUE_NOT_EVALUATED = register(
@@ -51,7 +53,7 @@ QUEUE_FEATURE = register(
     Stage.HOLD,
     Weight.UNKNOWN,
     "A feature of Kueue that is not simulated applies: fair sharing, topology-aware scheduling, admission checks, "
-    "MultiKueue, resource transformations, or a default of a version after 0.17.",
+    "MultiKueue, resource transformations, `waitForPodsReady`, elastic jobs, or a default of a version after 0.17.",
     "Kueue may decide otherwise for {}",
     "Read Kueue's decision in the status of the Workload, once that exists",
     excuse=Excuse.SHARED,
@@ -115,18 +117,15 @@ def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
         yield from _decision_findings(created, admission)
 
 
-def _configuration(created: CreatedPods) -> Field:
+def _configuration(inputs: AdmissionInputs) -> Field:
     """Return Kueue's configuration from the manifests, or else from an export. Otherwise, it is unset."""
-    inputs = created.session.admission_inputs
     raw_input = inputs.release.raw_input
-    config_maps = (each for each in (raw_input.documents if raw_input else ()) if each.data.get("kind") == "ConfigMap")
-    written = (Field("", each.data)["data"][CONFIGURATION_KEY].text for each in config_maps)
-    for text in (*written, *inputs.cluster.exported.kueue_configurations.values()):
-        if CONFIGURATION_GROUP in text:
-            from kschedctl.control_plane.kueue.configuration import parse_configuration
+    documents = (document.data for document in (raw_input.documents if raw_input else ()))
+    if not (text := inputs.cluster.exported.setting(KUEUE_CONFIGURATION, documents)):
+        return Field("", None)
+    from kschedctl.control_plane.kueue.configuration import parse_configuration
 
-            return parse_configuration(text)
-    return Field("", None)
+    return parse_configuration(text)
 
 
 @runs_on(CreatedPods)
@@ -151,7 +150,7 @@ def jobs_without_queue(created: CreatedPods) -> Iterator[Finding]:
 def _manages_all_jobs(created: CreatedPods, namespace: str) -> str:
     """Return the evidence that `manageJobsWithoutQueueName` applies in a namespace, or an empty string."""
     objects = created.session.cluster.objects
-    configuration = created.cached(_configuration)
+    configuration = created.session.admission_inputs.cached(_configuration)
     if configuration.is_set:
         if not configuration["manageJobsWithoutQueueName"].is_true or namespace in UNMANAGED_NAMESPACES:
             return ""
@@ -185,12 +184,12 @@ def _configured_charges(configuration: Field, workloads: Sequence[WorkloadInfo])
 def _decision_findings(created: CreatedPods, admission: QueueAdmission) -> Iterator[Finding]:
     """Report what makes Kueue's simulated decisions uncertain, and which Workloads it preempts."""
     from kschedctl.control_plane.kueue.diagnosis import owner_key
-    from kschedctl.control_plane.kueue.unmodeled import UnmodeledFeatures
 
     workloads = list(admission.decided)
-    yield from admission_findings(admission, UnmodeledFeatures(admission.manager), workloads)
+    configuration = created.session.admission_inputs.cached(_configuration)
+    yield from admission_findings(admission, unmodeled_features(created.session, admission), workloads)
     new_workloads = [workload for workload in workloads if workload.source.status.admission is None]
-    if (configuration := created.cached(_configuration)).is_set:
+    if configuration.is_set:
         yield from _configured_charges(configuration, new_workloads)
     if new_workloads and (gap := _unknown_usage(created.cluster, new_workloads)):
         yield QUEUE_NOT_EVALUATED.finding(gap, [owner_key(workload.source) for workload in new_workloads])
@@ -332,6 +331,14 @@ def _missing_kinds(created: CreatedPods, jobs: Sequence[QueuedJob]) -> Iterator[
             keys,
             evidence=[f"The pods use LocalQueue {queue_key.name}, and are counted as if Kueue admitted them."],
         )
+
+
+def unmodeled_features(session: Session, admission: QueueAdmission) -> UnmodeledFeatures:
+    """Return what finds the features that apply to the Workloads of a cluster, and are not simulated."""
+    from kschedctl.control_plane.kueue.unmodeled import UnmodeledFeatures
+
+    configuration = session.admission_inputs.cached(_configuration)
+    return UnmodeledFeatures(admission.manager, configuration, session.cluster.looked_at)
 
 
 def admission_findings(

@@ -17,7 +17,7 @@ from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.control_plane.workloads.job import concurrent_pods, expand_job
 from kschedctl.control_plane.workloads.queued_jobs import queued_job
-from kschedctl.diagnosis.findings.checks.queues import admission_findings
+from kschedctl.diagnosis.findings.checks.queues import admission_findings, unmodeled_features
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.apps import Job
 from kschedctl.objects.kueue import KueueWorkload, is_queued
@@ -94,7 +94,7 @@ def waiting_workloads(cluster: Cluster, namespace: str | None, only: WorkloadKey
     if not sources and not pods:
         return
     admission = try_admission(session, list(pods.values()))
-    features = UnmodeledFeatures(admission.manager)
+    features = unmodeled_features(session, admission)
     workloads = [admission.manager.workloads.get((source.namespace, source.name)) for source in sources]
     for key, pod in pods.items():
         workloads.append(workload := admission.workload_of(pod))
