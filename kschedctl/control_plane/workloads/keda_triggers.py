@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -16,12 +17,15 @@ from kschedctl.objects.workload_autoscalers import (
     AutoscalerMetric,
     CustomMetric,
     HorizontalPodAutoscaler,
+    HorizontalPodAutoscalerSpec,
     KedaTrigger,
     MetricIdentifier,
     MetricValue,
     ResourceMetric,
     ScaledObject,
 )
+
+_RESOURCE_TRIGGERS: Final = ("cpu", "memory")
 
 
 def generated_hpa_versions(
@@ -91,10 +95,17 @@ def _live_source(live: HorizontalPodAutoscaler, index: int) -> CustomMetric | No
     return next((source for source in sources if source.metric.name.startswith(f"s{index}-")), None)
 
 
+def resource_hpa(scaled_object: ScaledObject) -> HorizontalPodAutoscaler | None:
+    """Return the HPA for the cpu and memory triggers of a ScaledObject, if it has any."""
+    triggers = (trigger for trigger in scaled_object.spec.triggers if trigger.type in _RESOURCE_TRIGGERS)
+    metrics = tuple(_metric(trigger, CustomMetric()) for trigger in triggers)
+    return HorizontalPodAutoscaler(spec=HorizontalPodAutoscalerSpec(metrics=metrics)) if metrics else None
+
+
 def _metric(trigger: KedaTrigger, source: CustomMetric) -> AutoscalerMetric:
     """Return a trigger's metric. If its threshold is a default or is not read, that of `source` stays."""
     target = _target(trigger)
-    if trigger.type not in ("cpu", "memory"):
+    if trigger.type not in _RESOURCE_TRIGGERS:
         return AutoscalerMetric(external=replace(source, target=target or source.target))
     metric = ResourceMetric(trigger.type, trigger.metadata.container_name, target or MetricValue())
     return AutoscalerMetric(container_resource=metric) if metric.container else AutoscalerMetric(resource=metric)

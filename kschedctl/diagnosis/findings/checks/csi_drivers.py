@@ -14,6 +14,7 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.diagnosis.findings.checks.failed_lists import failed_list_findings
 from kschedctl.diagnosis.findings.checks.volumes import PVC_NOT_PROVISIONED
+from kschedctl.diagnosis.findings.claim_references import reference_flaw
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.requested_pods import requested_pods
@@ -24,7 +25,6 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.storage import CsiDriver, CsiNode, PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.simulation.recorded.records import loaded_records
@@ -106,8 +106,8 @@ def doubtful_provisioners(created: CreatedPods) -> Iterator[Finding]:
 
 
 @runs_on(CreatedPods)
-def impossible_clones(created: CreatedPods) -> Iterator[Finding]:
-    """Report the new PVCs that clone one which is absent or larger. A CSI provisioner then creates no volume."""
+def unusable_references(created: CreatedPods) -> Iterator[Finding]:
+    """Report the new PVCs for which a CSI provisioner creates no volume, because of another object that they name."""
     objects = created.session.cluster.objects
     uses = {
         use.key: requested.workload
@@ -119,24 +119,8 @@ def impossible_clones(created: CreatedPods) -> Iterator[Finding]:
         claim = objects.find(PersistentVolumeClaim, key.name, key.namespace)
         if claim is None or claim.spec.volume_name not in ("", simulated_volume_name(claim)):
             continue
-        if _driver_of_claim(claim, objects) and (flaw := _clone_flaw(claim, created)):
-            yield PVC_NOT_PROVISIONED.finding(
-                f"PVC {claim.namespace}/{claim.name} clones {flaw}",
-                [key_of(claim), workload],
-                weight=Weight.UNKNOWN,
-                next_step="Set its dataSource to an existing PVC of its namespace, and request at least that size",
-            )
-
-
-def _clone_flaw(claim: PersistentVolumeClaim, created: CreatedPods) -> str:
-    reference = claim.spec.data_source
-    if reference is None or reference.kind != "PersistentVolumeClaim" or not reference.restored_name:
-        return ""
-    source = created.session.cluster.objects.find(PersistentVolumeClaim, reference.name, claim.namespace)
-    if source is None:
-        return f"PVC {reference.name}, which was not found"
-    size, source_size = (parse_quantity(each.spec.resources.requests.get("storage", 0)) for each in (claim, source))
-    return f"PVC {reference.name}, but requests less than its {source_size}" if size < source_size else ""
+        if (driver := _driver_of_claim(claim, objects)) and (flaw := reference_flaw(claim, driver, created)):
+            yield PVC_NOT_PROVISIONED.finding(flaw, [key_of(claim), workload], weight=Weight.UNKNOWN)
 
 
 def _is_shared(claim: PersistentVolumeClaim) -> bool:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.scheduler.cache.mutation.vertical_autoscaler import resized_spec
 from kschedctl.control_plane.workloads import Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.control_plane.workloads.keda_triggers import has_uncompared_amounts
+from kschedctl.control_plane.workloads.keda_triggers import has_uncompared_amounts, resource_hpa
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.replica_bounds import ReplicaBounds, bounds_by_target, scale_target_key
 from kschedctl.control_plane.workloads.right_sizing import EntryRemark
@@ -73,7 +73,7 @@ HPA_LOAD_UNKNOWN = register(
     Stage.CREATE,
     Weight.UNKNOWN,
     "An HPA or ScaledObject may add pods after an edit, or after a lower or first request, and the input lacks the "
-    "current load. After an edit alone, a note if its maximum fits. Also, a first HPA would add pods at the sampled "
+    "current load. After an edit alone, a note if its maximum fits. Also, a first one would add pods at the sampled "
     "usage, and they do not fit.",
     "an HPA may add replicas to {}",
     "Take a new snapshot while the HPA reports metrics, or test its maximum with --replicas max",
@@ -291,31 +291,34 @@ def _may_scale_after_vpa(api_state: ApiState, key: WorkloadKey, replicas: int) -
 
 @runs_on(SettledCluster)
 def replicas_of_new_hpas(settled: SettledCluster) -> Iterator[Finding]:
-    """Report a workload's first HPA if its replicas do not fit. It has no status, so only samples show them."""
+    """Report a workload's first autoscaler if its replicas do not fit. Without a status, only samples show them."""
     result = settled.result
     if not (result.session.samples and (result.spec.manifests or result.spec.changes)):
         return
-    autoscaled = bounds_by_target(result.api_state.loaded.all(HorizontalPodAutoscaler))
+    loaded = result.api_state.loaded
+    autoscaled = bounds_by_target([*loaded.all(HorizontalPodAutoscaler), *loaded.all(ScaledObject)])
     for key, bounds in replica_bounds_by_workload(result.api_state).items():
-        if key in autoscaled or not isinstance(bounds.source, HorizontalPodAutoscaler):
+        if key in autoscaled or bounds.paused or not bounds.scales_out:
             continue
-        if finding := _unfitting_replicas(key, bounds.source, result):
+        if finding := _unfitting_replicas(key, bounds, result):
             yield finding
 
 
-def _unfitting_replicas(key: WorkloadKey, hpa: HorizontalPodAutoscaler, result: SimulationResult) -> Finding | None:
+def _unfitting_replicas(key: WorkloadKey, bounds: ReplicaBounds, result: SimulationResult) -> Finding | None:
+    source = bounds.source
+    noun, hpa = ("ScaledObject", resource_hpa(source)) if isinstance(source, ScaledObject) else ("HPA", source)
     workload = scale_target(result.api_state, key)
     samples = [pod.sample for pod in sampled_pods(result.session, key)]
     pods = result.api_state.descendant_pods(key)
     replicas = (workload and replica_count(workload)) or 0
-    if not (workload and replicas and samples and pods):
+    if not (hpa and workload and replicas and samples and pods):
         return None
-    desired = min(replicas_for_usage(hpa, samples, pods[-1].spec, replicas), hpa.spec.max_replicas)
+    desired = min(replicas_for_usage(hpa, samples, pods[-1].spec, replicas), bounds.maximum)
     if desired <= replicas or replicas_fit(result.simulator, [(workload, desired)]):
         return None
     return HPA_LOAD_UNKNOWN.finding(
-        f"the new HPA may scale {title_of(key)} from {replicas} to {desired} replicas, and not all would fit",
+        f"the new {noun} may scale {title_of(key)} from {replicas} to {desired} replicas, and not all would fit",
         [key],
-        evidence=[f"Its pods use more than the HPA's target ({sampled_at(min(each.time for each in samples))})."],
-        next_step="Raise the target or lower the maximum of the HPA, or make room for those replicas",
+        evidence=[f"Its pods use more than the {noun}'s target ({sampled_at(min(each.time for each in samples))})."],
+        next_step=f"Raise the target or lower the maximum of the {noun}, or make room for those replicas",
     )

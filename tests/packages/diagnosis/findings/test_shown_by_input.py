@@ -107,6 +107,42 @@ def test_clone_needs_its_source(source, expected):
     assert weight("pvc-not-provisioned", "simulate", cluster, release) == expected
 
 
+def volume_snapshot(name="old", namespace=m.NAMESPACE, **status):
+    snapshot = m.manifest("snapshot.storage.k8s.io/v1", "VolumeSnapshot", name, namespace, status=status)
+    snapshot["metadata"]["ownerReferences"] = [{"apiVersion": "example.com/v1", "kind": "Backup", "name": "daily"}]
+    return snapshot
+
+
+def attributes_class(name="fast", driver=DRIVER):
+    return m.manifest("storage.k8s.io/v1", "VolumeAttributesClass", name, driverName=driver, parameters={"iops": "9"})
+
+
+RESTORE = {"dataSource": {"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": "old"}}
+FAST = {"volumeAttributesClassName": "fast"}
+CLAIM_REFERENCES = {
+    "snapshot exists": (RESTORE, [volume_snapshot(restoreSize="1Gi")], [], None),
+    "snapshot is larger": (RESTORE, [volume_snapshot(restoreSize="2Gi")], [], "unknown"),
+    "snapshot has a malformed size": (RESTORE, [volume_snapshot(restoreSize="large")], [], None),
+    "snapshot has failed": (RESTORE, [volume_snapshot(readyToUse=False, error={"message": "x"})], [], "unknown"),
+    "snapshot is absent": (RESTORE, [volume_snapshot("other")], [], "unknown"),
+    "snapshot is in the release": (RESTORE, [volume_snapshot("other")], [volume_snapshot()], None),
+    "snapshots were not exported": (RESTORE, [volume_snapshot("other", "tools")], [], None),
+    "class exists": (FAST, [attributes_class()], [], None),
+    "class is absent": (FAST, [attributes_class("slow")], [], "unknown"),
+    "class is in the release": (FAST, [attributes_class("slow")], [attributes_class()], None),
+    "class has another driver": (FAST, [attributes_class(driver="disks.csi.example.com")], [], "unknown"),
+    "classes were not exported": (FAST, [], [], None),
+}
+
+
+@pytest.mark.parametrize(("fields", "live", "applied", "expected"), CLAIM_REFERENCES.values(), ids=CLAIM_REFERENCES)
+def test_new_claim_needs_what_it_names(fields, live, applied, expected):
+    claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | fields)
+    cluster = [*NODES, m.storage_class() | {"provisioner": DRIVER}, *live]
+
+    assert weight("pvc-not-provisioned", "simulate", cluster, [*applied, claim, web(volumes=[MOUNT])]) == expected
+
+
 def with_deadline(kind, seconds, cpu):
     if kind == "Deployment":
         return m.deployment("web", 1, m.pod_spec(cpu), progressDeadlineSeconds=seconds)
@@ -143,6 +179,21 @@ def test_first_hpa_adds_replicas_at_the_sampled_usage(usage, maximum, expected):
     ]
 
     assert weight("hpa-load-unknown", "gate", cluster, [hpa]) == expected
+
+
+@pytest.mark.parametrize(
+    ("trigger", "usage", "maximum", "expected"),
+    [("cpu", 1500, 20, "unknown"), ("cpu", 1500, 4, None), ("cpu", 1000, 20, None), ("prometheus", 1500, 20, None)],
+    ids=["6 replicas", "maximum fits", "4 replicas", "no sample of its metric"],
+)
+def test_first_scaled_object_adds_replicas_at_the_sampled_usage(trigger, usage, maximum, expected):
+    running = u.using(u.app("web", ["a1", "b1"], u.container(cpu=1000)), main=(usage, 100))
+    triggers = [{"type": trigger, "metricType": "Utilization", "metadata": {"value": "50"}}]
+    spec = {"scaleTargetRef": {"name": "web"}, "minReplicaCount": 1, "maxReplicaCount": maximum, "triggers": triggers}
+    scaled_object = m.manifest("keda.sh/v1alpha1", "ScaledObject", "web", m.NAMESPACE, spec=spec)
+    cluster = [m.node("a1", cpu=2000), m.node("b1", cpu=2000), *running]
+
+    assert weight("hpa-load-unknown", "gate", cluster, [scaled_object]) == expected
 
 
 @pytest.mark.parametrize(
