@@ -5,6 +5,7 @@ from __future__ import annotations
 from difflib import get_close_matches
 from functools import lru_cache
 from typing import Final
+from unicodedata import normalize
 
 from kschedctl.objects.kinds import KINDS, Kind, is_upstream_group
 
@@ -52,5 +53,6 @@ def suggest_kind(api_version: str, kind: str) -> str | None:
         return None
     if alias_match is not None:
         return alias_match.kind
-    close_matches = get_close_matches(kind.lower(), kinds_by_lowercase, n=1, cutoff=_TYPO_SIMILARITY)
+    spelling = normalize("NFKC", kind).lower()  # an input method may type full-width letters
+    close_matches = get_close_matches(spelling, kinds_by_lowercase, n=1, cutoff=_TYPO_SIMILARITY)
     return kinds_by_lowercase[close_matches[0]] if close_matches else None

@@ -6,7 +6,7 @@ import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from kschedctl.objects.text.phrases import join_with_or
 from kschedctl.sources.parsing.line_map import FieldPath
@@ -14,6 +14,8 @@ from kschedctl.sources.parsing.typed_decoding import describe
 
 if TYPE_CHECKING:
     from jsonschema import ValidationError
+
+_UNQUOTED_FORMS: Final = {"integer": "[0-9]+", "number": r"[0-9]+(\.[0-9]+)?", "boolean": "true|false"}
 
 Schema = Mapping[str, Any]
 _SIMILARITY_CUTOFF = 0.6
@@ -159,7 +161,8 @@ def _describe_value(actual_value: object) -> str:
 def _quoting_hint(error: ValidationError) -> str:
     """Suggest adding or removing quotes if that would fix a scalar."""
     schema, value = _schema_and_value(error)
-    if schema.get("type") == "integer" and isinstance(value, str) and value.isdecimal():
+    pattern = _UNQUOTED_FORMS.get(str(schema.get("type")))
+    if pattern and isinstance(value, str) and re.fullmatch(pattern, value):
         return "; write it without quotes"
     needs_quotes = isinstance(value, int | float) and not isinstance(value, bool) and schema.get("type") == "string"
     return "; put quotes around it" if needs_quotes and re.search(schema.get("pattern", ""), str(value)) else ""

@@ -65,6 +65,11 @@ CASES = [
         "in, line 2: kind: expected a string, got the number 5",
     ),
     (
+        "a kind in full-width letters",
+        "apiVersion: v1\nkind: \uff30\uff4f\uff44\n".encode(),
+        'in, line 2: kind: no matches for kind "\uff30\uff4f\uff44" in version "v1" [did you mean Pod?]',
+    ),
+    (
         "a misspelt kind",
         b"apiVersion: apps/v1\nkind: Deploymnet\n",
         'in, line 2: kind: no matches for kind "Deploymnet" in version "apps/v1" [did you mean Deployment?]',

@@ -70,6 +70,11 @@ def test_catalogue_states_its_currency(tmp_path):
             id="no number",
         ),
         pytest.param(
+            HEAD + 'shapes:\n- {name: a, like: n1, pricePerHour: "0.19"}\n',
+            'got the string "0.19"; write it without quotes',
+            id="a number in quotes",
+        ),
+        pytest.param(
             HEAD + "shapes:\n- {name: général xl, like: n1}\n",
             'got the string "général xl"; it cannot contain "é" or " "',
             id="accent",
