@@ -37,7 +37,12 @@ def tokenize(expression: str) -> list[Token]:
 
 def with_checked_operators(expression: str) -> str:
     """Return the expression with checked forms of `==`, `!=`, `<`, `<=`, `>`, `>=` and `size`."""
-    return _rewrite_level(list(_merge_operators(tokenize(expression))))
+    return _rewrite_level(list(_merge_operators(tokenize(expression))), checks_versions=True)
+
+
+def with_dynamic_ordering(expression: str) -> str:
+    """Return an expression in which `1 < 2.0` compiles. Kubernetes allows that, and the library only at run time."""
+    return _rewrite_level(list(_merge_operators(tokenize(expression))), checks_versions=False)
 
 
 def _merge_operators(raw_tokens: Sequence[Token]) -> Iterator[str]:
@@ -53,22 +58,24 @@ def _merge_operators(raw_tokens: Sequence[Token]) -> Iterator[str]:
         yield token_text + next_text if skip_next_token else token_text
 
 
-def _rewrite_level(tokens: Sequence[str]) -> str:
+def _rewrite_level(tokens: Sequence[str], *, checks_versions: bool) -> str:
     """Rewrite the words inside one pair of brackets, recursively."""
+    join = _join_comparisons if checks_versions else _join_dynamically
     output_tokens: list[str] = []
     operands: list[list[str]] = [[]]
     relations: list[str] = []
     i = 0
     while i < len(tokens):
         token = tokens[i]
-        if token == "(" and _last_word(operands[-1]) == "size":
+        if checks_versions and token == "(" and _last_word(operands[-1]) == "size":
             operands[-1][-1] = SIZE
         if token in _CLOSING_BRACKETS:
             closing_index = closing_bracket_index(tokens, i)
-            operands[-1] += [token, _rewrite_level(tokens[i + 1 : closing_index]), _CLOSING_BRACKETS[token]]
+            content = _rewrite_level(tokens[i + 1 : closing_index], checks_versions=checks_versions)
+            operands[-1] += [token, content, _CLOSING_BRACKETS[token]]
             i = closing_index
         elif token in _SEPARATORS and not (token == "?" and _is_optional(operands[-1])):
-            output_tokens += [_join_comparisons(operands, relations), token]
+            output_tokens += [join(operands, relations), token]
             operands = [[]]
             relations = []
         elif token in _RELATIONS and not (token == "in" and _last_word(operands[-1]) == "."):
@@ -77,7 +84,7 @@ def _rewrite_level(tokens: Sequence[str]) -> str:
         else:
             operands[-1].append(token)
         i += 1
-    return "".join([*output_tokens, _join_comparisons(operands, relations)])
+    return "".join([*output_tokens, join(operands, relations)])
 
 
 def closing_bracket_index(tokens: Sequence[str], opening_index: int) -> int:
@@ -109,4 +116,12 @@ def _join_comparisons(operands: Sequence[Sequence[str]], relations: Sequence[str
             left_expression = f"{left_expression} in {right_operand}"
         else:
             left_expression = f"{ORDERED}([{left_expression}]) {relation} {ORDERED}([{right_operand}])"
+    return left_expression
+
+
+def _join_dynamically(operands: Sequence[Sequence[str]], relations: Sequence[str]) -> str:
+    left_expression, *right_operands = ("".join(operand) for operand in operands)
+    for relation, right_operand in zip(relations, right_operands, strict=True):
+        left_operand = f"dyn({left_expression})" if relation[0] in "<>" else left_expression
+        left_expression = f"{left_operand} {relation} {right_operand}"
     return left_expression

@@ -7,7 +7,7 @@ logic decides whether that matters: `false && unknown` is false.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, cached_property, lru_cache
 from typing import Any, Final
@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from kschedctl.cel.budget import BUDGET, PolicyBudget, may_grow_beyond_memory, value_size
 from kschedctl.cel.loops import with_counted_loops
-from kschedctl.cel.operators import closing_bracket_index, tokenize
+from kschedctl.cel.operators import closing_bracket_index, tokenize, with_dynamic_ordering
 from kschedctl.errors import UnsupportedError
 
 _STEP: Final = re.compile(r"""\.\??(\w+)\b(?!\()|\[\??["'](\w+)["']\]""")
@@ -29,6 +29,7 @@ _CERTAIN_ERRORS: Final = (
 """The library's errors that cel-go raises too, with its wording. Any other may be a gap in the library."""
 _CALL_SUFFIXES: Final = {"validate": "[?0]", "asApproximateFloat": ".k8s_dyn()"}
 """They make a result optional, or dynamic so that the library's type checker lets it be compared with an integer."""
+_BEFORE_LISTS: Final = ("", "in", "(", ",", "=", "&", "|", "!", "?", ":", "+")
 _MAX_LENGTH: Final = 100_000
 _STEPS_PER_CHARACTER: Final = 20
 """The cost of rewriting and compiling, which is paid again wherever a failed variable is inlined."""
@@ -51,6 +52,7 @@ class PolicyScope(Struct, frozen=True, dict=True):
         known_paths: For each value that is only partly known, the dotted paths that are known.
         hidden_fields: Names of fields that are unknown wherever they occur.
         variables: The policy's variables, as expressions by name.
+        generated_keys: Keys of maps that are known to be there, but whose values are unknown.
         results: The results so far, by expression.
         budget: Limits all expressions together.
     """
@@ -59,6 +61,7 @@ class PolicyScope(Struct, frozen=True, dict=True):
     known_paths: Mapping[str, tuple[str, ...]]
     hidden_fields: Collection[str]
     variables: Mapping[str, str]
+    generated_keys: Collection[str] = ()
     results: dict[str, Any] = {}
     budget: PolicyBudget = msgspec.field(default_factory=PolicyBudget)
 
@@ -125,7 +128,7 @@ class PolicyScope(Struct, frozen=True, dict=True):
             field = code[position + 1 + (code[position + 1] == "?")]
             if word == "." and field in self.hidden_fields and previous not in ("labels", "annotations"):
                 words[i] = f"[k8s_unknown('{field}')]."
-            elif word[0] in "'\"" and word[1:-1] in self.hidden_fields and code[position + 1] in ("in", "]"):
+            elif word[0] in "'\"" and self._is_unknown_key(code, position):
                 words[i] = f"k8s_unknown({word})"
             elif word in _CALL_SUFFIXES and (previous, code[position + 1]) == (".", "("):
                 if (end := closing_bracket_index(code, position + 1)) < len(indexes):
@@ -155,6 +158,27 @@ class PolicyScope(Struct, frozen=True, dict=True):
                 raise MemoryError
         return "".join(words)
 
+    def _is_unknown_key(self, code: Sequence[str], position: int) -> bool:
+        """Return whether a string tests or reads a hidden field, or reads the value of a generated key."""
+        key, following = code[position][1:-1], code[position + 1]
+        if key in self.hidden_fields:
+            return following in ("in", "]")
+        opening = position - 1 - (code[position - 1] == "?")
+        is_index = code[opening] == "[" and following == "]" and code[opening - 1] not in _BEFORE_LISTS
+        return key in self.generated_keys and is_index
+
+
+def syntax_error(expression: str) -> str:
+    """Return the library's first error if a text is no CEL at all. Any other error may be a gap in the library."""
+    try:
+        _environment().compile(expression)
+    except ImportError:
+        return ""
+    except RuntimeError as error:
+        match = re.search(r"<input>:(\d+:\d+): Syntax error: (mismatched|unexpected|unterminated)", str(error))
+        return f"syntax error at {match[1]}" if match else ""
+    return ""
+
 
 def _read_unknown(name: str) -> None:
     _unknown_reads.append(name)
@@ -165,6 +189,12 @@ def _read_unknown(name: str) -> None:
 def _compile(expression: str) -> Any:
     if may_grow_beyond_memory(expression):
         raise MemoryError
+    with suppress(RuntimeError):
+        return _compile_counted(expression)
+    return _compile_counted(with_dynamic_ordering(expression))
+
+
+def _compile_counted(expression: str) -> Any:
     with suppress(RuntimeError):  # loops with two variables cannot be counted, but the library has a limit too
         return _environment().compile(with_counted_loops(expression))
     return _environment().compile(expression)

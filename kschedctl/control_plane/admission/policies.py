@@ -24,6 +24,12 @@ from kschedctl.objects.extensions import Webhook, WebhookRule
 
 Document = Mapping[str, Any]
 
+_GENERATED_LABELS: Final = (
+    *("pod-template-hash", "controller-revision-hash"),
+    *("controller-uid", "batch.kubernetes.io/controller-uid"),
+)
+"""A simulated controller gives them other values than the real one."""
+
 
 class RequestTarget(Struct, frozen=True):
     """What the rules of a policy match. The namespace is empty for a cluster-scoped object."""
@@ -250,7 +256,8 @@ def _matching_scopes(
             known["params"] = ()
             is_optional = binding.param_ref and binding.param_ref.parameter_not_found_action == "Allow"
             doubt = "the input lacks its parameters" if is_optional else doubt
-        scope = PolicyScope({**values, "params": params}, known, request.hidden_fields, variables)
+        generated = _GENERATED_LABELS if request.controller and request.old is None else ()
+        scope = PolicyScope({**values, "params": params}, known, request.hidden_fields, variables, generated)
         # Match conditions get a null Namespace. Only with an empty map does the library read it as cel-go does.
         no_namespace: object = None if "null" in repr(spec.match_conditions) else {}
         early = replace(scope, values={**scope.values, "namespaceObject": no_namespace}, results={})

@@ -35,7 +35,7 @@ ERROR = CelProblem("runtime", "no such overload")
         pytest.param("{d}.v == 1 && {d}.n == 2", False, id="absorbed by and"),
         pytest.param("[{d}.v] == [{d}.s]", True, id="in lists an error counts as equal"),
         pytest.param("[{d}.s] == [{d}.v]", False, id="in lists a no is a no"),
-        pytest.param("[{d}.n, 1] == [1, {d}.n] && {d}.v != 1", True, id="lists of numbers"),
+        pytest.param("[{d}.n, {d}.n] == [1, 1] && {d}.v != 1", True, id="lists of numbers"),
         pytest.param("{d}.v < {d}.v", ERROR, id="order"),
         pytest.param("{d}.n < 2 && {d}.v != 1", True, id="order of numbers"),
         pytest.param("size({d}.v) == 1", ERROR, id="size"),

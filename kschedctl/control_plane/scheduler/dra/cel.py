@@ -9,8 +9,9 @@ from typing import Any, TypeVar
 from kschedctl.cel import semver
 from kschedctl.cel.budget import BUDGET, COST_LIMIT_EXCEEDED, may_grow_beyond_memory
 from kschedctl.cel.loops import with_counted_loops
-from kschedctl.cel.operators import with_checked_operators
+from kschedctl.cel.operators import with_checked_operators, with_dynamic_ordering
 from kschedctl.control_plane.scheduler.dra.cel_derived import as_attribute, derived_type_problem
+from kschedctl.control_plane.scheduler.dra.cel_literals import mixed_literal_problem
 from kschedctl.control_plane.scheduler.dra.cel_problem import CelProblem
 from kschedctl.control_plane.scheduler.dra.cel_text import (
     DOMAIN_LOOKUP_VARIABLES,
@@ -18,7 +19,7 @@ from kschedctl.control_plane.scheduler.dra.cel_text import (
     RewrittenExpression,
     compile_problem,
     missing_key,
-    mixed_list_problem,
+    only_orders_mixed_numbers,
     rewrite,
     runtime_problem,
     without_presence_tests,
@@ -95,6 +96,15 @@ class DeviceSelectors:
             eval_result = self._results_by_device[cache_key] = self._evaluate(expression, device)
         return eval_result
 
+    def compile_problem(self, expression: str) -> CelProblem | None:
+        """Return why a selector does not compile.
+
+        Raises:
+            UnsupportedError: The selector uses an unsupported CEL feature.
+        """
+        program = self._compile(expression, _selector_type_problem)
+        return program if isinstance(program, CelProblem) else None
+
     def derived_attribute(self, expression: str, device: DeviceSelectorInput) -> DeviceAttribute | CelProblem:
         """Compute a derived attribute for a device.
 
@@ -120,7 +130,7 @@ class DeviceSelectors:
     def _evaluate(self, expression: str, device: DeviceSelectorInput) -> bool | CelProblem:
         program = self._programs.get(expression)
         if program is None:
-            program = self._programs[expression] = self._compile_selector(expression)
+            program = self._programs[expression] = self._compile(expression, _selector_type_problem)
         if isinstance(program, CelProblem):
             return program
         if device not in self._conversion_problems:
@@ -134,11 +144,6 @@ class DeviceSelectors:
         if cache_key not in self._results_by_values:
             self._results_by_values[cache_key] = _evaluate_program(program, device, _as_bool)
         return self._results_by_values[cache_key]
-
-    def _compile_selector(self, expression: str) -> _Program | CelProblem:
-        program = self._compile(expression, _selector_type_problem)
-        problem = "" if isinstance(program, CelProblem) else mixed_list_problem(expression)
-        return CelProblem("compile", problem) if problem else program
 
     def _compile(self, expression: str, type_problem: Callable[[str], str]) -> _Program | CelProblem:
         """Check the original expression first, so that error positions match it, and then rewrite it."""
@@ -155,9 +160,11 @@ class DeviceSelectors:
                     f"a device selector is nested too deeply to be evaluated: {_truncated(expression)}",
                     hint="reduce the nesting, or combine conditions with && and ||",
                 ) from error
+            if only_orders_mixed_numbers(str(error)):
+                return self._compile(with_dynamic_ordering(expression), type_problem)
             return CelProblem("compile", compile_problem(str(error)))
         problem = type_problem(checked_expression.return_type().name().lower())
-        if problem:
+        if problem := problem or mixed_literal_problem(expression, self._environment):
             return CelProblem("compile", problem)
         return _Program(self._environment, rewrite(expression))
 

@@ -63,6 +63,7 @@ _UNSUPPORTED_FUNCTIONS = frozenset(
 
 _UNDECLARED_REFERENCE_ERROR = re.compile(r"undeclared reference to '([^']+)'")
 _NO_LIST_OVERLOAD = re.compile(r"no matching overload for '((?:last)?[iI]ndexOf)' applied to '\(list")
+_NUMERIC_ORDERING = re.compile(r"overload for '_[<>]=?_' applied to '\((?:u?int|double), (?:u?int|double)\)'")
 _UNDEFINED_FIELD_ERROR = re.compile(r"undeclared reference to 'device\.(\w+)' \(in container ''\)")
 _KEY_NOT_FOUND_ERROR = re.compile(r'Key not found in map : "?(.*?)"?$', re.DOTALL)
 _NO_OVERLOAD_ERROR = re.compile(
@@ -70,7 +71,6 @@ _NO_OVERLOAD_ERROR = re.compile(
 )
 _PLAIN_STRING = re.compile(r""""[^"\\\n]+"|'[^'\\\n]+'""")
 _PLAIN_FIELDS = ([".", "driver"], [".", "allowMultipleAllocations"])
-_CONSTANTS = {"string": "'", "int": "-?[0-9]+", "double": r"-?[0-9]+\.[0-9]+", "bool": "true|false"}
 _MISSING_KEY = "no such key: "
 _HAS_BUILTIN_FIELD = re.compile(
     r"\bhas\(\s*device\s*\.\s*(?:driver|attributes|capacity|allowMultipleAllocations)\s*\)"
@@ -189,21 +189,9 @@ def compile_problem(error_text: str) -> str:
     return "compilation failed: " + _SEMVER_TYPE_PATTERN.sub("kubernetes.Semver", error_body)
 
 
-def mixed_list_problem(expression: str) -> str:
-    """Return the error for a list of constants of several types, which Kubernetes' environment does not compile."""
-    tokens = (token for token in tokenize(expression) if token[0] not in ("space", "comment"))
-    outline = "".join("'" if kind == "string" else text for kind, text in tokens)
-    for entries in re.findall(r"\[([^\[\](){}]*)\]", outline):
-        types = (
-            name
-            for entry in entries.split(",")
-            for name, pattern in _CONSTANTS.items()
-            if re.fullmatch(pattern, entry)
-        )
-        expected, *others = dict.fromkeys(types) or [""]
-        if others:
-            return f"compilation failed: expected type '{expected}' but found '{others[0]}'"
-    return ""
+def only_orders_mixed_numbers(error_text: str) -> bool:
+    """Return whether all errors of a compilation are like `1 < 2.0`, which Kubernetes allows."""
+    return len(_NUMERIC_ORDERING.findall(error_text)) == error_text.count("ERROR:") > 0
 
 
 def missing_key(error_text: str) -> str | None:

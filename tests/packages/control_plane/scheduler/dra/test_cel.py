@@ -67,7 +67,7 @@ def selectors() -> DeviceSelectors:
         'isQuantity("1Gi") && !isQuantity("x") && isSemver("1.2.3") && !isSemver("1.2")',
         'device.driver == """gpu.example.com""" // device.attributes["x"].y',
         f'sign({MEMORY}.sub(quantity("80Gi"))) == 0',
-        "[1, 2, 3].slice(1, 2) == [2] && [[1], [2, [3]]].flatten(2) == [1, 2, 3]",
+        "[1, 2, 3].slice(1, 2) == [2] && size([[[1]], [[2], [3]]].flatten(2)) == 3",
         'has(device.driver) && has( device.attributes ) && has(device.capacity["gpu.example.com"].memory)',
         '!has(device.attributes["un" + "known"].x) && size(device.attributes["un" + "known"]) == 0',
         f'!("x" in device.attributes[{DOMAIN}.model]) && !({DOMAIN}.model in device.attributes)',
@@ -325,3 +325,29 @@ def test_selectors_can_match_list_type_attributes(expression: str, selects: bool
 def test_list_attribute_is_an_error_without_the_feature_gate(selectors: DeviceSelectors) -> None:
     problem = CelProblem("runtime", "attribute numa: unsupported attribute value")
     assert selectors.matches(f"{DOMAIN}.ecc", LISTED) == problem
+
+
+@pytest.mark.parametrize(
+    ("valid", "invalid"),
+    [
+        ('["a", device.driver]', "[1, device.driver]"),
+        ('[{d}.model, {d}["numa"]]', '["a", {d}.model]'),
+        ("[{d}.numa + 1, 1]", "[{d}.numa + {d}.numa, 1]"),
+        ("[[1], []]", '[[1], ["a"]]'),
+        ('{"a": 1, "b": 1 + 1}', '{"a": 1, "b": {d}.numa}'),
+        ('{"a": 1, "b": 1}', '{"a": 1, 2: 1}'),
+        ('[quantity("1"), device.capacity["drv"].m]', '[semver("1.0.0"), {d}.version]'),
+        ("[?optional.of(2), 1]", "[?{d}.?numa, 1]"),
+        ("[1].map(x, [x, 2])", '[1].map(x, [x, "a"])'),
+        ("cel.bind(x, {d}, [x.numa, x.model])", "cel.bind(x, {d}, [x.numa, 1])"),
+        ('"%s %d".format(["a", 1])', '["a", 1]'),
+        ("[[1].sum(), 1]", "[1, null]"),
+        ('[quantity("1").asApproximateFloat() > 0, 1 < 2.0]', '[1 < 2.0, 1 < "a"]'),
+    ],
+)
+def test_literals_and_comparisons_compile_as_in_kube_apiserver(
+    selectors: DeviceSelectors, valid: str, invalid: str
+) -> None:
+    expressions = (f"true || size({each.replace('{d}', DOMAIN)}) > 0" for each in (valid, invalid))
+
+    assert [selectors.matches(expression, GPU) is True for expression in expressions] == [True, False]
