@@ -86,7 +86,8 @@ class ControlPlane:
         self, method, path, body=None, *, allow=(), component="kube-apiserver", patch_type="merge"
     ) -> requests.Response:
         """Send a request. An error status that is not in `allow` raises."""
-        headers = {"Content-Type": f"application/{patch_type}-patch+json"} if method == "PATCH" else {}
+        syntax = "yaml" if patch_type == "apply" else "json"
+        headers = {"Content-Type": f"application/{patch_type}-patch+{syntax}"} if method == "PATCH" else {}
         url = f"https://{HOST}:{self._ports[component]}{path}"
         response = self._http.request(method, url, json=body, headers=headers, timeout=TIMEOUT_SECONDS)
         if not response.ok and response.status_code not in allow:

@@ -270,6 +270,10 @@ WIDGET_FIELDS = {
     "weight": rule("self < 1.5", type="number"),
     "timeout": rule("self >= duration('1m')", type="string", format="duration"),
     "few": rule("self.transformMap(index, item, item).size() < 3", type="array", maxItems=5, items=COUNT),
+    "window": rule(
+        "!has(self.end) || self.start < self.end",
+        **record(start={"type": "string", "format": "date-time"}, end={"type": "string", "format": "date"}),
+    ),
     "storage": rule("self == oldSelf", **record(className=TEXT, mode=TEXT | {"default": "a"})),
     "zones": rule("self == oldSelf", type="array", maxItems=5, items=TEXT, **{"x-kubernetes-list-type": "set"}),
     "extra": {"type": "object", "x-kubernetes-preserve-unknown-fields": True},
@@ -314,6 +318,9 @@ WIDGET_SPECS = [
     *(({"range": each}, False) for each in ({"min": 6}, {})),
     *(({"listener": {"protocol": "HTTP", name: "a"}}, False) for name in ("tls-mode", "namespace")),
     ({"weight": 2}, False),
+    *(({"timeout": each}, False) for each in ("1s", "soon")),
+    ({"window": {"start": "2027-01-01T10:00:00Z", "end": "2027-01-02"}}, True),
+    ({"window": {"start": "2027-01-01T10:00:00Z", "end": "2027-01-01"}}, False),
 ]
 """The spec of a custom resource, and whether it is valid."""
 WIDGET_UPDATES = {

@@ -1,7 +1,7 @@
 """Validation of an applied object against the live one: immutable fields and PVC expansion.
 
 An apply leaves an omitted field as it is unless the same tool set it before, so an omitted field proves a change
-only if the live object shows that `kubectl apply` set it. For other tools, see `omission_problems`.
+only if the live object shows that the last apply set it. For other evidence, see `omission_problems`.
 """
 
 from __future__ import annotations
@@ -294,6 +294,7 @@ def _immutable_fields(obj: TopLevel, *, is_complete: bool) -> dict[str, object]:
                 f"metadata.annotations[{_CLASS_ANNOTATION}]": default(annotated_class, ""),
                 "spec.accessModes": obj.spec.access_modes or None,
                 "spec.dataSource": default(obj.spec.data_source and obj.spec.data_source.restored_name, ""),
+                "spec.resources.limits": default(parse_quantities(obj.spec.resources.limits) or None, {}),
                 "spec.selector": default(obj.spec.selector, ()),
                 "spec.storageClassName": obj.spec.storage_class_name,
                 "spec.volumeMode": default(obj.spec.volume_mode, "Filesystem"),

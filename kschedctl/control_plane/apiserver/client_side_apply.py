@@ -1,4 +1,4 @@
-"""The repeated entries that a client-side apply gets wrong.
+"""What a client-side apply gets wrong: repeated entries, and manifests that are too large for its annotation.
 
 Its patch puts the variables of one name next to each other. If a variable between them is in the patch too,
 the API server rejects the patch, because its order differs from that of the manifest. It also identifies a port by
@@ -7,12 +7,14 @@ its number alone, and so confuses TCP with UDP.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import Any
 
 from kschedctl.control_plane.admission.rejection import RuleViolation
 from kschedctl.control_plane.admission.validation.field import Field
+from kschedctl.control_plane.admission.validation.metadata import MAX_ANNOTATION_BYTES
 from kschedctl.control_plane.apiserver.earlier_versions import EarlierVersions
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
@@ -21,6 +23,8 @@ from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.digests.template_digest import CONTAINER_LISTS, compute_digest
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
+from kschedctl.products.appliers import KUBECTL
+from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
 from kschedctl.sources.parsing.untyped_data import overlay
 
 
@@ -49,6 +53,26 @@ def patch_order_doubts(
                     origin="a client-side apply fails on that if a variable between the two changes as well",
                     next_step=f"Keep only one entry for {repeat['name'].text} in container {container_name}",
                 )
+
+
+def is_too_large(document: Mapping[str, Any]) -> bool:
+    """Return whether a manifest does not fit the last-applied configuration."""
+    return len(json.dumps(document, separators=(",", ":"), ensure_ascii=False, default=str)) > MAX_ANNOTATION_BYTES
+
+
+def size_doubts(live: Mapping[str, Any]) -> Iterator[RuleViolation]:
+    """Yield the refusal of a manifest that `is_too_large`, if an export shows a client-side apply by kubectl."""
+    managers = {manager.text for manager in Field("", live).each("metadata.managedFields[].manager")}
+    is_annotated = LAST_APPLIED in Field("", live).at("metadata.annotations").mapping
+    if KUBECTL.manager not in managers and (is_annotated or KUBECTL.client_side_manager in managers):
+        yield RuleViolation.of(
+            Field("metadata.annotations").too_long(MAX_ANNOTATION_BYTES),
+            rule="apply-may-fail",
+            is_certain=False,
+            flaw="is larger than 256 KiB",
+            origin="a client-side apply, such as the last one, copies the manifest into an annotation",
+            next_step="Deploy it with a server-side apply",
+        )
 
 
 def repeated_port_doubts(document: Mapping[str, Any], earlier: EarlierVersions) -> Iterator[RuleViolation]:

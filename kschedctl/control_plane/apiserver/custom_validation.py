@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.control_plane.admission.rejection import FieldProblem, RuleViolation
-from kschedctl.control_plane.admission.validation.custom_rules import rule_problems
+from kschedctl.control_plane.admission.validation.custom_rules import UndecidedRule, rule_problems
 from kschedctl.control_plane.admission.validation.custom_schemas import (
     schema_problems,
     undeclared_fields,
@@ -40,8 +40,14 @@ def custom_violations(
     tolerated = [
         problem for each in (live, manifest) if each and problems for problem in _problems(each, None, schema)
     ]
-    if problem := next((problem for problem in problems if problem not in tolerated), None):
+    errors = (each for each in problems if not (isinstance(each, UndecidedRule) or each in tolerated))
+    undecided = [each for each in problems if isinstance(each, UndecidedRule)]
+    if undecided and live and manifest:  # the live object may have fields that no manifest sets
+        undecided = [each for each in _problems(written, manifest, schema) if each in undecided]
+    if problem := next(errors, None):
         yield RuleViolation.of(problem, rule="apply-rejected", is_certain=False, next_step=problem.hint or "")
+    elif undecided:
+        yield _doubt(undecided[0])
     if method and (method.is_server_side is not False or method.applier.validates_fields):
         # If the earlier manifest was deployed with the same field, the tool tolerates it.
         deployed = list(undeclared_fields(Field("", manifest), schema))
@@ -56,6 +62,17 @@ def custom_violations(
                 origin="kubectl and every server-side apply reject unknown fields of a custom resource",
                 next_step=unknown.hint,
             )
+
+
+def _doubt(rule: UndecidedRule) -> RuleViolation:
+    return RuleViolation(
+        rule.path,
+        f"failed rule: {rule.message}",
+        rule="apply-may-fail",
+        is_certain=False,
+        flaw=f"sets {rule.path or 'fields'}, for which its CRD has a rule that cannot be evaluated offline",
+        next_step="Ask the API server with --server-dry-run",
+    )
 
 
 def _problems(document: Document, old: Document | None, schema: Field) -> list[FieldProblem]:

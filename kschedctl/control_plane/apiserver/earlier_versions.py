@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.control_plane.apiserver.state import AdmissionInputs
+from kschedctl.sources.applied.applied_configuration import applied_configuration
 from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
 
 Document = Mapping[str, Any]
@@ -20,7 +21,7 @@ class EarlierVersions(NamedTuple):
 
     Attributes:
         live: The object in an export. The data of a ConfigMap or Secret are fingerprints.
-        manifest: The manifest in the base revision, or else the last-applied configuration.
+        manifest: The manifest in the base revision, or else what the live object shows of the last one.
     """
 
     live: Document
@@ -34,7 +35,7 @@ def earlier_versions(request: AdmissionRequest, document: Document, inputs: Admi
     if request.old_object is not None:
         annotations = annotations or request.old_object.metadata.annotations
     manifest = inputs.cached(_base_documents).get(_identity(document))
-    return EarlierVersions(live, manifest or last_applied(annotations, document))
+    return EarlierVersions(live, manifest or last_applied(annotations, document) or applied_configuration(live))
 
 
 def exported_object(request: AdmissionRequest, document: Document, inputs: AdmissionInputs) -> Document:

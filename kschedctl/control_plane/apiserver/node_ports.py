@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from kschedctl.control_plane.admission.rejection import RuleViolation
 from kschedctl.control_plane.admission.validation.field import Field
-from kschedctl.control_plane.admission.validation.other_kinds import SERVICE_TYPE, type_of
+from kschedctl.control_plane.admission.validation.object_types import SERVICE_TYPE, type_of
 from kschedctl.control_plane.admission.validation.services import node_ports
 from kschedctl.control_plane.apiserver.earlier_versions import Document
 from kschedctl.control_plane.apiserver.guessed_values import with_placeholders

@@ -36,14 +36,32 @@ _HANDLERS: Final = ("exec", "grpc", "httpGet", "sleep", "tcpSocket")
 
 
 def patch_violations(
-    obj: TopLevel, partial: PartialDocument, live: TopLevel | None, gates: AdmissionGates
+    obj: TopLevel, partial: PartialDocument, live: TopLevel | None, exported: Mapping[str, Any], gates: AdmissionGates
 ) -> Iterator[RuleViolation]:
-    """Yield the errors that a patch causes, or else one that it may cause."""
+    """Yield the errors that a patch causes, or else one that it may cause. Only an export has the whole object."""
+    partial = _with_job_settings(partial, exported)
     errors = list(_new_errors(obj, partial, live, gates)) or list(_variable_clashes(partial, live))
     yield from errors or _possible_clashes(partial, live)
+    if not (errors or exported or partial.is_whole(_JOB_SPEC)) and _drops_indexes(obj, live):
+        yield RuleViolation(
+            path_text(_JOB_SPEC),
+            "successPolicy and maxFailedIndexes may not exceed the completions, and the input does not show them",
+            rule="apply-rejected",
+            is_certain=False,
+            next_step="Pass the object's manifest with -f",
+        )
 
 
-def with_job_settings(partial: PartialDocument, exported: Mapping[str, Any]) -> PartialDocument:
+def _drops_indexes(obj: TopLevel, live: TopLevel | None) -> bool:
+    """Return whether a patch takes indexes from the Jobs of a CronJob that is in the cluster."""
+    if not (isinstance(obj, CronJob) and isinstance(live, CronJob)) or live.metadata.is_handwritten:
+        return False
+    old, new = (each.spec.job_template.spec for each in (live, obj))
+    has_fewer = new.completion_mode != "Indexed" or (new.completions or 0) < (old.completions or 0)
+    return old.completion_mode == "Indexed" and has_fewer
+
+
+def _with_job_settings(partial: PartialDocument, exported: Mapping[str, Any]) -> PartialDocument:
     """Add the Job settings of an exported CronJob, such as `successPolicy`, that the patch leaves alone."""
     settings = {
         name: value

@@ -4,23 +4,50 @@ from __future__ import annotations
 
 from kschedctl.control_plane.admission.rejection import FieldProblem, RuleViolation
 from kschedctl.control_plane.admission.validation.field import Field
-from kschedctl.control_plane.admission.validation.other_kinds import type_of
+from kschedctl.control_plane.admission.validation.object_types import type_of
 from kschedctl.control_plane.admission.validation.other_updates import other_update_problems
 from kschedctl.control_plane.admission.validation.placeholders import is_placeholder
 from kschedctl.control_plane.apiserver.earlier_versions import Document, EarlierVersions, with_kept_fields
 from kschedctl.control_plane.apiserver.guessed_values import with_placeholders
+from kschedctl.control_plane.apiserver.policies.documents import typed_document
 from kschedctl.control_plane.apiserver.request import AdmissionRequest
+from kschedctl.objects.core import PriorityClass, ResourceQuota
+from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
+from kschedctl.objects.storage import CsiDriver, StorageClass
 from kschedctl.sources.applied.fingerprints import with_fingerprints
+from kschedctl.sources.stored_forms.reduction import reduce_object
 
+_TYPED_KINDS = (CsiDriver, PriorityClass, ResourceClaim, ResourceClaimTemplate, ResourceQuota, StorageClass)
+"""A snapshot has some of their immutable fields."""
 _DATA_TYPES = ("v1/ConfigMap", "v1/Secret")
 _DATA_FIELDS = ("data", "binaryData")
 
 
-def refused_update(request: AdmissionRequest, document: Document, earlier: EarlierVersions) -> RuleViolation | None:
-    """Return the first such field. The base revision proves no refusal, because it may never have been applied."""
+def refused_update(
+    request: AdmissionRequest, document: Document, earlier: EarlierVersions, *, is_exact: bool
+) -> RuleViolation | None:
+    """Return the first such field. With `is_exact`, the request's object is the known result of the apply."""
+    old, new = request.old_object, request.object
+    if old is None and new is not None and request.key.kind != "Service":  # a snapshot has only some Services
+        return None
+    violation = _refused_change(request, document, earlier)
+    if (violation and violation.is_certain) or old is None or new is None or not isinstance(old, _TYPED_KINDS):
+        return violation
+    live, written = (typed_document(reduce_object(each)) for each in (old, new))
+    result = written if is_exact else with_kept_fields(written, live, {})
+    problem = next(other_update_problems(live, result), None)
+    return _violation(problem, _undo_step(request), is_certain=True) or violation
+
+
+def _undo_step(request: AdmissionRequest) -> str:
+    return f"Undo that change, or give the {request.key.kind} a new name"
+
+
+def _refused_change(request: AdmissionRequest, document: Document, earlier: EarlierVersions) -> RuleViolation | None:
+    """Compare whole documents. The base revision proves no refusal, because it may never have been applied."""
     kind = request.key.kind
     live = earlier.live
-    if not (live or earlier.manifest) or (kind == "PersistentVolume" and request.old_object is None):
+    if not (live or earlier.manifest):
         return None
     written, manifest = _comparable(document), _comparable(earlier.manifest)
     if not live:
@@ -35,8 +62,7 @@ def refused_update(request: AdmissionRequest, document: Document, earlier: Earli
     problem = next(other_update_problems(live, with_kept_fields(written, live, manifest)), None)
     # The apply may keep a field that the manifest has dropped, and a pipeline may replace a part of a value.
     is_certain = any(other_update_problems(live, with_kept_fields(_literal(document), live, {})))
-    step = f"Undo that change, or give the {kind} a new name"
-    return _violation(problem, step, is_certain=is_certain)
+    return _violation(problem, _undo_step(request), is_certain=is_certain)
 
 
 def _violation(problem: FieldProblem | None, step: str, *, is_certain: bool) -> RuleViolation | None:

@@ -6,12 +6,15 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kschedctl.control_plane.admission.feature_gates import AdmissionGates
-from kschedctl.control_plane.admission.rejection import RuleViolation
+from kschedctl.control_plane.admission.rejection import FieldProblem, RuleViolation
 from kschedctl.control_plane.admission.update_validation import omission_problems
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.merge.documents import Merge
+from kschedctl.objects.apps import Job
+from kschedctl.objects.digests.field_digests import pod_values
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
 
 
 def removed_immutable_fields(
@@ -33,3 +36,16 @@ def removed_immutable_fields(
         elif Field("", release.base_document(document)).at(path).is_set:
             origin = f"the base revision sets {path}, so the apply removes it unless another manager owns it too"
             yield RuleViolation.of(problem, rule="apply-may-fail", is_certain=False, origin=origin)
+    if path := _shrunk_part(obj, Field("", document), Field("", release.base_document(document))):
+        origin = f"the base revision has more in {path}, and the apply removes that unless another manager owns it too"
+        problem = FieldProblem(path, "Invalid value: field is immutable", f"Give the {obj.kind} a new name")
+        yield RuleViolation.of(problem, rule="apply-may-fail", is_certain=False, origin=origin)
+
+
+def _shrunk_part(obj: TopLevel, manifest: Field, base: Field) -> str:
+    """Return the path of a part that is compared only for new values, if a manifest has fewer than its base."""
+    if isinstance(obj, Pod) and len(pod_values(manifest["spec"].value)) < len(pod_values(base["spec"].value)):
+        return "spec"
+    labels = "spec.template.metadata.labels"
+    has_fewer_labels = base.at(labels).mapping.keys() - manifest.at(labels).mapping.keys()
+    return labels if isinstance(obj, Job) and has_fewer_labels and not obj.spec.suspend else ""

@@ -24,6 +24,7 @@ from kschedctl.objects.digests.template_digest import (
     normalized,
 )
 from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
+from kschedctl.objects.kueue import QUEUE_LABEL
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
@@ -40,21 +41,23 @@ _DIGESTED_TYPES: Final = frozenset(
     {Pod, Job, StatefulSet, NodePool, Ec2NodeClass, PersistentVolumeClaim, ScaledObject, *IMMUTABLE_SETTINGS}
 )
 APPLIED_VALUES: Final = "lastApplied"
-"""The key for how many values of a bare Pod `kubectl apply` has set. It would remove those that a manifest omits."""
+"""The key for how many values of a bare Pod the last apply has set. It would remove those that a manifest omits."""
+SERVER_SIDE: Final = "serverSide"
+"""The key that such a Pod has if that apply was a server-side one."""
 APP_ARMOR: Final = "appArmorAnnotations"
 """The key for the number of such a Pod's AppArmor annotations, which a snapshot drops."""
 APPLIED_FIELDS: Final = "lastAppliedFields"
-"""The key for the names of the optional, immutable fields that `kubectl apply` has set in another kind."""
+"""The key for the names of the optional, immutable fields that the last apply has set in another kind."""
 APPLIED_LABELS: Final = "lastAppliedLabels"
-"""The key for how many labels `kubectl apply` has set in a Job's template."""
+"""The key for how many labels the last apply has set in a Job's template."""
 _OPTIONAL_FIELDS: Final[Mapping[type, str]] = {
     Job: "backoffLimitPerIndex completionMode completions managedBy podFailurePolicy successPolicy",
     StatefulSet: "podManagementPolicy serviceName",
     PersistentVolumeClaim: "selector storageClassName volumeMode volumeName",
     PersistentVolume: "nodeAffinity volumeMode",
 }
-SUSPENDED_SPEC: Final = "spec.template.spec"
-"""The key for the pod spec of a suspended Job. The template's own digest covers annotations, which may change."""
+JOB_POD_SPEC: Final = "spec.template.spec"
+"""The key for the pod spec of a suspended or queued Job. The template's digest covers annotations, which change."""
 _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _REMOVABLE: Final = (
     *("enableServiceLinks", "imagePullPolicy", "schedulerName", "schedulingGates", "serviceAccount"),
@@ -71,45 +74,54 @@ _DEFAULT_METADATA_OPTIONS: Final = {
 }
 
 
-def with_field_digests(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
-    """Return an object with the digests of its source. No release updates an object that a controller owns."""
+def with_field_digests(
+    obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview, applied: Mapping[str, Any] | None = None
+) -> _T:
+    """Return an object with the digests of its source. No release updates an object that a controller owns.
+
+    `applied` is the manifest of a server-side apply, which stands in for the last-applied configuration.
+    """
     if type(obj) not in _DIGESTED_TYPES or (isinstance(obj, Pod | Job) and obj.metadata.owner_references):
         return obj
+    applied_spec = _applied_spec(obj, applied)
     digests = None if isinstance(obj, PersistentVolumeClaim) else field_digests(obj, source)
     if digests is not None and obj.metadata.kschedctl_digests is None:
-        digests |= _update_evidence(obj, source)
-    if _LAST_APPLIED in obj.metadata.annotations and (names := _applied_fields(obj)):
+        digests |= _update_evidence(obj, source, applied_spec)
+        digests |= {SERVER_SIDE: "1"} if applied and APPLIED_VALUES in digests else {}
+    optional_fields = _OPTIONAL_FIELDS.get(type(obj), "").split() if applied_spec else ()
+    if names := " ".join(name for name in optional_fields if applied_spec.get(name) is not None):
         digests = {**(digests or {}), APPLIED_FIELDS: names}
-    if isinstance(obj, Job) and (label_count := _applied_label_count(obj)):
+    if isinstance(obj, Job) and (label_count := _applied_label_count(obj, applied_spec)):
         digests = {**(digests or {}), APPLIED_LABELS: str(label_count)}
     return obj if digests is None else replace(obj, metadata=replace(obj.metadata, kschedctl_digests=digests))
 
 
-def _applied_fields(obj: TopLevel) -> str:
-    with suppress(AttributeError, KeyError, TypeError, ValueError, RecursionError):
-        names = _OPTIONAL_FIELDS[type(obj)].split()
-        spec = json.loads(obj.metadata.annotations[_LAST_APPLIED])["spec"]
-        return " ".join(name for name in names if spec.get(name) is not None)
-    return ""
+def _applied_spec(obj: TopLevel, applied: Mapping[str, Any] | None) -> dict[str, Any]:
+    with suppress(KeyError, TypeError, ValueError, RecursionError):
+        if applied:  # its owner also gets the tolerations that admission adds
+            return dict(applied["spec"]) | {"tolerations": None}
+        return dict(json.loads(obj.metadata.annotations[_LAST_APPLIED])["spec"])
+    return {}
 
 
-def _applied_label_count(job: Job) -> int:
-    with suppress(AttributeError, KeyError, TypeError, ValueError, RecursionError):
-        labels = json.loads(job.metadata.annotations[_LAST_APPLIED])["spec"]["template"]["metadata"]["labels"]
+def _applied_label_count(job: Job, applied_spec: Mapping[str, Any]) -> int:
+    with suppress(AttributeError, KeyError, TypeError):
+        labels = applied_spec["template"]["metadata"]["labels"]
         return len(labels.keys() & job.spec.template.metadata.labels.keys())
     return 0
 
 
-def _update_evidence(obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> dict[str, str]:
-    is_applied_pod = isinstance(obj, Pod) and _LAST_APPLIED in obj.metadata.annotations
-    if is_applied_pod or (isinstance(obj, Job) and obj.spec.suspend):
+def _update_evidence(
+    obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview, applied_spec: Mapping[str, Any]
+) -> dict[str, str]:
+    is_applied_pod = isinstance(obj, Pod) and bool(applied_spec)
+    if is_applied_pod or (isinstance(obj, Job) and (obj.spec.suspend or QUEUE_LABEL in obj.metadata.labels)):
         with suppress(AttributeError, KeyError, TypeError, ValueError, RecursionError):
             spec = (source if isinstance(source, Mapping) else msgspec.json.decode(source))["spec"]
             if not is_applied_pod:
-                return {SUSPENDED_SPEC: compute_digest({"spec": spec["template"]["spec"]})}
-            applied = json.loads(obj.metadata.annotations[_LAST_APPLIED])["spec"]
+                return {JOB_POD_SPEC: compute_digest({"spec": spec["template"]["spec"]})}
             return {
-                APPLIED_VALUES: str(len(pod_values(applied) & pod_values(spec))),
+                APPLIED_VALUES: str(len(pod_values(applied_spec) & pod_values(spec))),
                 APP_ARMOR: str(len(app_armor_annotations(obj))),
             }
     return {}

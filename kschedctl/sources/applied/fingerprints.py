@@ -14,6 +14,8 @@ from kschedctl.sources.parsing.untyped_data import mapping_at
 
 NOT_BASE64: Final = "!"
 """Stands for a value of `data` that the API server cannot decode."""
+NOT_JSON: Final = "?"
+"""Stands for the settings of a registry that the API server cannot parse."""
 _PLACEHOLDER: Final = re.compile(r"[$%<{\[*]|^[A-Z_]+$|^__")
 """What a pipeline or a plugin may replace, or a tool has masked."""
 _ELIDED: Final = re.compile(rb"\d+ bytes long")

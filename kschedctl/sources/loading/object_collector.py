@@ -16,6 +16,7 @@ import msgspec
 from msgspec import field
 
 from kschedctl.errors import InputError
+from kschedctl.objects.apps import Job
 from kschedctl.objects.digests.field_digests import with_field_digests
 from kschedctl.objects.digests.template_digest import with_digest
 from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
@@ -24,12 +25,14 @@ from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, KIND_BY_GVK, KIND_BY
 from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.products.appliers import APPLIERS
 from kschedctl.products.bundles import bundle_kind
 from kschedctl.products.deploy_tools import RELEASE_NAME
 from kschedctl.products.generated_secrets import secret_generator
 from kschedctl.products.operator_behavior import OTHER_OPERATOR_GROUPS, operator_behavior
+from kschedctl.sources.applied.applied_configuration import applied_configuration
 from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
 from kschedctl.sources.files.content import release_pages
 from kschedctl.sources.loading.collected_objects import CollectedObjects
@@ -75,7 +78,14 @@ _MAX_DIGESTED_PODS = 200
 _DEPLOY_MARKS = frozenset(
     {LAST_APPLIED, RELEASE_NAME, *(marker for applier in APPLIERS for marker in applier.markers)}
 )
-_EXPORTED_KINDS = frozenset({"CronJob", "Node", "PersistentVolume", "Pod", "Service"})
+_UNMERGED_TYPES = frozenset({Job, PersistentVolume, PersistentVolumeClaim, Pod})
+"""The kinds whose digests, and not a merge, show what the next apply removes."""
+_EXPORTED_KINDS = frozenset(
+    {
+        *("CronJob", "CSIDriver", "Node", "PersistentVolume", "Pod", "ResourceClaimTemplate", "Service"),
+        *("StorageClass", "VolumeAttributesClass"),
+    }
+)
 """The built-in simulated kinds whose other fields can make an apply fail, and are in no digest."""
 _KIND_NAME = re.compile(r"[-A-Za-z0-9]+")
 _POD_KEYS = frozenset({"apiVersion", "kind", "metadata", "spec", "status"})
@@ -448,9 +458,14 @@ class ObjectCollector(CollectedObjects):
             self.usage.note_restarts(obj, source)
             self._bare_pod_count += not obj.metadata.owner_references
             is_digested = self._bare_pod_count <= _MAX_DIGESTED_PODS or _has_deploy_marks(obj)
-            return with_field_digests(obj, source) if is_digested else obj
-        obj = with_field_digests(obj, source)
+            return _with_live_digests(obj, source) if is_digested else obj
+        obj = _with_live_digests(obj, source)
         return with_managed_fields(with_autoscaler_command(with_digest(obj, source), source), source)
+
+
+def _with_live_digests(obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> TopLevel:
+    is_applied_by_digests = obj.__class__ in _UNMERGED_TYPES and not obj.metadata.owner_references
+    return with_field_digests(obj, source, applied_configuration(source) if is_applied_by_digests else None)
 
 
 def _encode_json(raw_object: Any) -> bytes:

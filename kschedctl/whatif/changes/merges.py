@@ -17,12 +17,14 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet, with_mar
 from kschedctl.control_plane.workloads.merge.documents import Doubt, Merge, merge_documents
 from kschedctl.control_plane.workloads.merge.entry_order import stored_order
 from kschedctl.control_plane.workloads.merge.history import ApplyHistory, PreviousManifest, Strategy, apply_history
+from kschedctl.control_plane.workloads.merge.repeated_keys import without_swallowed_repeats
 from kschedctl.control_plane.workloads.merge.unfinished_rollouts import earlier_replica_set
 from kschedctl.control_plane.workloads.release import Release
 from kschedctl.control_plane.workloads.replica_sets import CHANGED_DIGEST, with_changed_template
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import Deployment, Job, ReplicaSet
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.digests.field_digests import APPLIED_VALUES, SERVER_SIDE
 from kschedctl.objects.digests.template_digest import CONTAINER_LISTS, RESTARTED, ROLLOUT_KINDS, compute_digest
 from kschedctl.objects.manifest_spec import ManifestPodSpec, pod_spec_of, with_dry_run_of, with_pod_spec
 from kschedctl.objects.meta import FieldOwnership, TopLevel
@@ -68,6 +70,7 @@ def with_merges(
     replica_sets = [obj for obj in live_objects if isinstance(obj, ReplicaSet)]
     merges: dict[WorkloadKey, Merge] = {}
     edits: dict[WorkloadKey, Merge] = {}
+    patched: dict[WorkloadKey, tuple[TopLevel, Mapping[str, Any]]] = {}
     for manifest in steps.resources:
         live = steps.live_object(manifest)
         written = documents.get(id(manifest))
@@ -77,9 +80,21 @@ def with_merges(
         earlier = None
         if key in previous_documents:
             earlier = PreviousManifest(previous_documents[key], is_stored, is_of_chart=release.helm is not None)
-        if merge := _merge_of(manifest, written, live, methods.possible_methods(manifest), earlier, replica_sets):
+        possible_methods = methods.possible_methods(manifest)
+        stored = without_swallowed_repeats(written, live)
+        if stored is not written and _is_patched(live, possible_methods):
+            [decoded] = decode_manifest(stored, f"cannot apply {key.in_words}").objects
+            patched[key] = replace(decoded, metadata=manifest.metadata), stored
+        if merge := _merge_of(*patched.get(key, (manifest, written)), live, possible_methods, earlier, replica_sets):
             (edits if _is_edit(manifest, live) else merges)[key] = merge
-    return with_results(replace(release, edits=edits), merges)
+    return with_results(_with_objects(replace(release, edits=edits), patched), merges)
+
+
+def _is_patched(live: TopLevel, methods: Sequence[ApplyMethod]) -> bool:
+    """Return whether the input shows a client-side apply. A Pod has digests instead of an ownership."""
+    digests = live.metadata.kschedctl_digests or {}
+    is_shown = live.metadata.kschedctl_ownership or (APPLIED_VALUES in digests and SERVER_SIDE not in digests)
+    return bool(is_shown) and all(method.is_server_side is False and not method.replaces for method in methods)
 
 
 def applied_alone(

@@ -56,7 +56,7 @@ def disagreements(case: dict, answers: list[tuple[str, str]]) -> list[str]:
     pairs = {
         "manifest and server": manifest != bool(case["apply"]),
         "change and server": change != bool(case["patch"]),
-        "manifest and change": manifest != change,
+        "manifest and change": manifest != change and bool(case["apply"]) == bool(case["patch"]),
     }
     return [name for name, differs in pairs.items() if differs]
 

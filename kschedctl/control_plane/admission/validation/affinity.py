@@ -25,13 +25,17 @@ def validate_affinity(affinity: Field, gates: AdmissionGates) -> Problems:
     yield from _validate_pod_affinity(affinity["podAntiAffinity"], gates)
 
 
+def validate_node_selector(selector: Field, gates: AdmissionGates) -> Problems:
+    """Validate the required terms of a pod or a PersistentVolume, if it has any."""
+    terms = selector["nodeSelectorTerms"]
+    if selector.is_set and not terms.items:
+        yield terms.required("must have at least one node selector term")
+    for term in terms.items:
+        yield from _validate_term(term, gates, check_values=True)
+
+
 def _validate_node_affinity(affinity: Field, gates: AdmissionGates) -> Problems:
-    if affinity[REQUIRED].is_set:
-        terms = affinity[REQUIRED]["nodeSelectorTerms"]
-        if not terms.items:
-            yield terms.required("must have at least one node selector term")
-        for term in terms.items:
-            yield from _validate_term(term, gates, check_values=True)
+    yield from validate_node_selector(affinity[REQUIRED], gates)
     for preferred_term in affinity[PREFERRED].items:
         yield from _validate_weight(preferred_term["weight"])
         yield from _validate_term(preferred_term["preference"], gates, check_values=False)

@@ -40,7 +40,7 @@ def validate_claim_template(template: Field, gates: AdmissionGates) -> Problems:
 
 def validate_claim_spec(spec: Field, gates: AdmissionGates) -> Problems:
     """Follow upstream ValidatePersistentVolumeClaimSpec."""
-    yield from _validate_access_modes(spec["accessModes"])
+    yield from validate_access_modes(spec["accessModes"])
     yield from validate_label_selector(spec["selector"], gates)
     yield from _validate_storage(spec)
     for field_name in ("storageClassName", "volumeAttributesClassName"):
@@ -50,7 +50,8 @@ def validate_claim_spec(spec: Field, gates: AdmissionGates) -> Problems:
     yield from _validate_data_sources(spec)
 
 
-def _validate_access_modes(access_modes: Field) -> Problems:
+def validate_access_modes(access_modes: Field) -> Problems:
+    """Validate the access modes of a PVC or a PersistentVolume."""
     if not access_modes.items:
         yield access_modes.required("at least 1 access mode is required")
     for access_mode in access_modes.items:

@@ -8,7 +8,7 @@ from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.control_plane.admission.validation.field import Field, Problems
 from kschedctl.control_plane.admission.validation.placeholders import is_placeholder, unless_placeholder
 from kschedctl.control_plane.admission.validation.syntax import validate_config_map_key
-from kschedctl.sources.applied.fingerprints import NOT_BASE64, encoded_fingerprint
+from kschedctl.sources.applied.fingerprints import NOT_BASE64, NOT_JSON, encoded_fingerprint
 
 _KEYS_BY_TYPE: Final[dict[str, list[tuple[str, ...]]]] = {
     "kubernetes.io/basic-auth": [("username", "password")],
@@ -39,14 +39,21 @@ def validate_secret(manifest: Field) -> Problems:
     for entry in data.entries.values():
         if entry.text == NOT_BASE64:
             yield FieldProblem(entry.path, "illegal base64 data", "Encode the value, or move it to stringData")
+        elif entry.text == NOT_JSON:
+            yield FieldProblem(entry.path, "Invalid value: must be a JSON object", "Correct the registry's settings")
     # Without any data, the manifest may be for a Secret that a controller has filled.
-    if data.mapping and not any(map(is_placeholder, data.entries)):
-        for keys in _KEYS_BY_TYPE.get(manifest["type"].text, ()):
-            if data.mapping.keys().isdisjoint(keys):
-                yield data.at_key(keys[0]).required()
+    yield from missing_key_problems(manifest) if data.mapping else ()
     annotations = manifest.at("metadata.annotations")
     if manifest["type"].text == "kubernetes.io/service-account-token" and not annotations[_ACCOUNT_NAME].text:
         yield annotations.at_key(_ACCOUNT_NAME).required()
+
+
+def missing_key_problems(manifest: Field) -> Problems:
+    """Report the keys that a Secret of its type needs."""
+    data = manifest["data"]
+    for keys in () if any(map(is_placeholder, data.entries)) else _KEYS_BY_TYPE.get(manifest["type"].text, ()):
+        if data.mapping.keys().isdisjoint(keys):
+            yield data.at_key(keys[0]).required()
 
 
 def _validate_keys(data: Field) -> Problems:

@@ -5,16 +5,14 @@ A message never has a text from the resource, unless the schema lists its choice
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from ipaddress import IPv4Address, IPv6Address
 from typing import Any, Final
 
 from kschedctl.control_plane.admission.rejection import FieldProblem
+from kschedctl.control_plane.admission.validation.custom_formats import has_format, is_judged
 from kschedctl.control_plane.admission.validation.field import Field, Problems
 from kschedctl.control_plane.admission.validation.placeholders import is_placeholder
-from kschedctl.control_plane.admission.validation.services import parse_cidr
 from kschedctl.objects.go.semantics import quote
 from kschedctl.objects.text.similar_names import closest_name
 from kschedctl.sources.parsing.untyped_data import scalars_in
@@ -26,13 +24,6 @@ _COUNTS: Final[Mapping[type, tuple[str, str]]] = {
     list: ("Items", "items"),
     dict: ("Properties", "properties"),
 }
-_FORMATS: Final[Mapping[str, Any]] = {
-    "cidr": parse_cidr,
-    "date-time": re.compile(r"\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d.*").fullmatch,
-    "ipv4": lambda text: parse_cidr(f"{text}/32") and ("." in text or IPv4Address(text)),
-    "ipv6": IPv6Address,
-}
-"""Each returns something false, or raises ValueError, for a text that is not in its format."""
 
 
 def child_schema(schema: Field, name: str) -> Field:
@@ -137,7 +128,7 @@ def _value_problems(field: Field, schema: Field) -> Problems:
     if isinstance(value, str):
         if (pattern := schema["pattern"].text) and not _matches(pattern, value):
             yield _invalid(field, f"should match '{pattern}'")
-        if not _has_format(value, schema["format"].text):
+        if not has_format(value, schema["format"].text):
             yield _invalid(field, f"must be of type {schema['format'].text}")
 
 
@@ -171,13 +162,6 @@ def _matches(pattern: str, text: str) -> bool:
 
         return find(pattern, text) is not None
     return True
-
-
-def _has_format(text: str, name: str) -> bool:
-    try:
-        return name not in _FORMATS or bool(_FORMATS[name](text))
-    except ValueError:
-        return False
 
 
 def item_identity(item: Field, schema: Field) -> str | None:
@@ -221,7 +205,7 @@ def _passing(field: Field, branches: list[Field]) -> Iterator[bool]:
 
 def _is_decidable(field: Field, schema: Field) -> bool:
     keywords = list(scalars_in(schema.value))
-    if any(path[-1] == "format" and name not in _FORMATS for path, name in keywords):
+    if any(path[-1] == "format" and not is_judged(str(name)) for path, name in keywords):
         return False
     has_placeholder = any(is_placeholder(str(value)) for _, value in scalars_in(field.value))
     return not has_placeholder or all("required" in path for path, _ in keywords)

@@ -40,6 +40,15 @@ class Field(Struct):
         """Return a descendant by its dotted path."""
         return reduce(Field.__getitem__, path.split("."), self)
 
+    def each(self, path: str) -> list[Field]:
+        """Return the descendants that are set at a dotted path, in which `[]` stands for every entry of a list."""
+        fields = [self]
+        for step in path.split("."):
+            fields = [field[step.removesuffix("[]")] for field in fields]
+            if step.endswith("[]"):
+                fields = [item for field in fields for item in field.items]
+        return [field for field in fields if field.is_set]
+
     def at_index(self, index: int, value: Any = None) -> Field:
         """Return an entry of this list, by position."""
         return Field(f"{self.path}[{index}]", value)
@@ -217,6 +226,15 @@ def validate_optional_enum(field: Field, supported_values: Sequence[str]) -> Pro
     """Check that the field is empty, which selects its default, or has a supported value."""
     if field.text and field.text not in supported_values:
         yield field.unsupported(supported_values)
+
+
+def validate_unique(fields: Iterable[Field]) -> Problems:
+    """Check that no field repeats the value of an earlier one."""
+    seen = set[str]()
+    for field in fields:
+        if repr(field.value) in seen:
+            yield field.duplicate()
+        seen.add(repr(field.value))
 
 
 def validate_in_range(field: Field, lower_bound: int, upper_bound: int) -> Problems:

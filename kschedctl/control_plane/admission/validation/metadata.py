@@ -21,7 +21,7 @@ from kschedctl.control_plane.admission.validation.tolerations import validate_to
 from kschedctl.objects.go.semantics import parse_int, quote
 from kschedctl.objects.name_validation import dns_subdomain_problems, label_key_problems
 
-_MAX_ANNOTATION_BYTES = 256 * 1024
+MAX_ANNOTATION_BYTES = 256 * 1024
 _STANDARD_FINALIZERS = ("kubernetes", "orphan", "foregroundDeletion")
 _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 _TOLERATIONS = "scheduler.alpha.kubernetes.io/tolerations"
@@ -50,8 +50,8 @@ def validate_shared_metadata(metadata: Field, gates: AdmissionGates) -> Problems
     yield from validate_nonnegative(metadata["generation"])
     yield from validate_labels(metadata["labels"], gates)
     yield from validate_annotations(metadata["annotations"], gates)
-    yield from _validate_owners(metadata["ownerReferences"], gates)
-    yield from _validate_finalizers(metadata["finalizers"], gates)
+    yield from validate_owners(metadata["ownerReferences"], gates)
+    yield from validate_finalizers(metadata["finalizers"], gates)
 
 
 def validate_annotations(annotations: Field, gates: AdmissionGates) -> Problems:
@@ -61,11 +61,11 @@ def validate_annotations(annotations: Field, gates: AdmissionGates) -> Problems:
         problems = label_key_problems(key.lower(), in_bytes=gates.facts.label_limits_in_bytes)
         yield from Field(annotations.path, key).invalid_each(problems)
         total_bytes += len(key.encode()) + len(value.text.encode())
-    if total_bytes > _MAX_ANNOTATION_BYTES:
-        yield annotations.too_long(_MAX_ANNOTATION_BYTES)
+    if total_bytes > MAX_ANNOTATION_BYTES:
+        yield annotations.too_long(MAX_ANNOTATION_BYTES)
 
 
-def _validate_owners(owner_references: Field, gates: AdmissionGates) -> Problems:
+def validate_owners(owner_references: Field, gates: AdmissionGates) -> Problems:
     """Validate owner references. At most one may be the controller."""
     first_controller = ""
     for owner in owner_references.items:
@@ -115,7 +115,8 @@ def _printed_owner(owner: Field) -> dict[str, object]:
     }
 
 
-def _validate_finalizers(finalizers: Field, gates: AdmissionGates) -> Problems:
+def validate_finalizers(finalizers: Field, gates: AdmissionGates) -> Problems:
+    """Validate the finalizers of a built-in kind."""
     for name in finalizers.strings:
         yield from label_key_errors(Field(finalizers.path, name), gates)
     if {"orphan", "foregroundDeletion"} <= set(finalizers.strings):

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
+from kschedctl.control_plane.admission.validation.addresses import PROTOCOLS, parse_cidr, validate_cidr
 from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_required
 from kschedctl.control_plane.admission.validation.placeholders import (
     is_placeholder,
     unless_placeholder,
-    validate_choice,
+    validate_explicit,
+    validate_explicit_choice,
     validate_optional,
+    validate_present,
 )
-from kschedctl.control_plane.admission.validation.services import PROTOCOLS, parse_cidr, validate_cidr
 from kschedctl.control_plane.admission.validation.syntax import (
     validate_dns_label,
     validate_dns_subdomain,
     validate_ip_address,
+    validate_path_segment,
     validate_port_num_or_name,
     validate_port_number,
 )
@@ -30,8 +34,7 @@ _DIRECTIONS: Final = (("ingress", "from"), ("egress", "to"))
 def validate_ingress(manifest: Field) -> Problems:
     """Validate an Ingress. One without a spec may only add something to an Ingress that exists."""
     spec = manifest["spec"]
-    if spec.mapping and not (spec["rules"].items or spec["defaultBackend"].is_set):
-        yield spec.invalid_value((), "either `defaultBackend` or `rules` must be specified")
+    yield from incomplete_ingress_problems(manifest) if spec.mapping else ()
     if spec["defaultBackend"].is_set:
         yield from _validate_backend(spec["defaultBackend"])
     if spec["ingressClassName"].is_set:
@@ -50,6 +53,13 @@ def validate_ingress(manifest: Field) -> Problems:
         yield from validate_optional(validate_dns_subdomain, entry["secretName"])
 
 
+def incomplete_ingress_problems(manifest: Field) -> Problems:
+    """Report an Ingress that routes nothing."""
+    spec = manifest["spec"]
+    if not (spec["rules"].items or spec["defaultBackend"].is_set):
+        yield spec.invalid_value((), "either `defaultBackend` or `rules` must be specified")
+
+
 def new_ingress_problems(manifest: Field) -> Problems:
     """Report what only an update of an Ingress may have."""
     annotation = manifest.at("metadata.annotations").entries.get(_LEGACY_CLASS_KEY)
@@ -65,7 +75,7 @@ def _validate_host(host: Field) -> Problems:
 def _validate_path(path: Field) -> Problems:
     if not path["pathType"].is_set:
         yield path["pathType"].required("pathType must be specified", _PATH_TYPES)
-    yield from validate_choice(path["pathType"], *_PATH_TYPES)
+    yield from validate_explicit_choice(path["pathType"], *_PATH_TYPES)
     if path["pathType"].text in ("Exact", "Prefix"):
         yield from unless_placeholder(_validate_absolute_path, path["path"])
         parts = (part for part in _INVALID_PATH_PARTS if part in path["path"].text)
@@ -82,6 +92,7 @@ def _validate_absolute_path(path: Field) -> Problems:
 
 def _validate_backend(backend: Field) -> Problems:
     service = backend["service"]
+    yield from _validate_reference(backend["resource"])
     if not (service.is_set or backend["resource"].is_set):
         yield backend.invalid_value("", "resource or service backend is required")
     elif service.is_set and backend["resource"].is_set:
@@ -97,11 +108,39 @@ def _validate_backend(backend: Field) -> Problems:
         yield from validate_optional(validate_port_number, number)
 
 
+def _validate_reference(reference: Field) -> Problems:
+    yield from validate_explicit(validate_dns_subdomain, reference["apiGroup"])
+    for name in ("kind", "name") if reference.is_set else ():
+        yield from validate_present(validate_path_segment, reference[name])
+
+
+def validate_ingress_class(manifest: Field) -> Problems:
+    """Follow `validateIngressClassSpec`."""
+    yield from validate_optional(_validate_controller, manifest.at("spec.controller"))
+    parameters = manifest.at("spec.parameters")
+    scope, namespace = parameters["scope"], parameters["namespace"]
+    yield from _validate_reference(parameters)
+    yield from validate_explicit_choice(scope, "Cluster", "Namespace")
+    if scope.text == "Namespace":
+        yield from validate_present(validate_dns_label, namespace)
+    elif namespace.is_set and not is_placeholder(scope.text):
+        yield namespace.must_be_unset("`parameters.scope` is set to 'Cluster'")
+
+
+def _validate_controller(name: Field) -> Problems:
+    domain, _, path = name.text.partition("/")
+    yield from validate_dns_subdomain(name.with_value(domain))
+    if not re.fullmatch(r"[-A-Za-z0-9/._~%!$&'()*+,;=:]+", path):
+        yield name.must_be('a domain-prefixed path (such as "acme.io/foo")')
+
+
 def validate_network_policy(manifest: Field) -> Problems:
     """Validate a NetworkPolicy, apart from its selectors."""
     spec = manifest["spec"]
+    if len(spec["policyTypes"].items) > 2:
+        yield spec["policyTypes"].invalid("may not specify more than two policyTypes")
     for policy_type in spec["policyTypes"].items:
-        yield from validate_choice(policy_type, "Ingress", "Egress")
+        yield from validate_explicit_choice(policy_type, "Ingress", "Egress")
     for direction, peers in _DIRECTIONS:
         for rule in spec[direction].items:
             for port in rule["ports"].items:
@@ -110,19 +149,12 @@ def validate_network_policy(manifest: Field) -> Problems:
                 yield from _validate_peer(peer)
 
 
-def network_policy_selectors(manifest: Field) -> list[Field]:
-    """Return the label selectors of a NetworkPolicy."""
-    spec = manifest["spec"]
-    peers = [peer for direction, name in _DIRECTIONS for rule in spec[direction].items for peer in rule[name].items]
-    return [spec["podSelector"], *(peer[name] for peer in peers for name in ("podSelector", "namespaceSelector"))]
-
-
 def _validate_policy_port(entry: Field) -> Problems:
     port, end = entry["port"], entry["endPort"]
-    yield from validate_choice(entry["protocol"], *PROTOCOLS)
+    yield from validate_explicit_choice(entry["protocol"], *PROTOCOLS)
     if port.is_set:
         yield from unless_placeholder(validate_port_num_or_name, port)
-    if not end.number or is_placeholder(port.text):
+    if not end.is_set or is_placeholder(f"{port.text} {end.text}"):
         return
     if not port.is_set:
         yield end.invalid("may not be specified when `port` is not specified")

@@ -1,7 +1,7 @@
 """Rules for the kinds that come with a workload, such as its Service, ConfigMap and Ingress.
 
-They decide nothing about pods, but a refused manifest fails its release. A field that an update may leave out, and a
-value that a pipeline may still replace, are not judged.
+They decide nothing about pods, but a refused manifest fails its release. A value that a pipeline may still replace is
+not judged. See `omissions` for the fields that an update may leave out.
 """
 
 from __future__ import annotations
@@ -10,64 +10,116 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from kschedctl.control_plane.admission.feature_gates import AdmissionGates
-from kschedctl.control_plane.admission.validation import config_data, extensions, networking, rbac, services
-from kschedctl.control_plane.admission.validation.autoscalers import validate_autoscaler
+from kschedctl.control_plane.admission.validation import admission_registration as registration
+from kschedctl.control_plane.admission.validation import (
+    autoscalers,
+    config_data,
+    devices,
+    endpoints,
+    extensions,
+    namespace_limits,
+    networking,
+    pod_classes,
+    rbac,
+    services,
+    storage,
+)
 from kschedctl.control_plane.admission.validation.field import Field, Problems
 from kschedctl.control_plane.admission.validation.labels import validate_label_selector, validate_labels
-from kschedctl.control_plane.admission.validation.metadata import validate_annotations
+from kschedctl.control_plane.admission.validation.metadata import (
+    validate_annotations,
+    validate_finalizers,
+    validate_owners,
+)
+from kschedctl.control_plane.admission.validation.object_types import (
+    DEFINITION_TYPE,
+    INGRESS_TYPE,
+    SERVICE_TYPE,
+    type_of,
+)
 from kschedctl.control_plane.admission.validation.placeholders import (
-    is_placeholder,
     literal_entries,
+    unless_placeholder,
     validate_optional,
 )
-from kschedctl.control_plane.admission.validation.syntax import validate_dns_label, validate_dns_subdomain
-from kschedctl.sources.parsing.untyped_data import scalars_in
+from kschedctl.control_plane.admission.validation.syntax import (
+    validate_dns_label,
+    validate_dns_subdomain,
+    validate_path_segment,
+)
 
-SERVICE_TYPE: Final = "v1/Service"
-INGRESS_TYPE: Final = "networking.k8s.io/v1/Ingress"
-_POLICY_TYPE: Final = "networking.k8s.io/v1/NetworkPolicy"
-_AUTOSCALER_TYPE: Final = "autoscaling/v2/HorizontalPodAutoscaler"
-
-_Validator = Callable[[Field], Problems]
-
-
-def type_of(document: Mapping[str, Any]) -> str:
-    """Return the API version and kind of a manifest, as in `v1/Service`."""
-    return f"{document.get('apiVersion')}/{document.get('kind')}"
+_NETWORK_POLICY_TYPE: Final = "networking.k8s.io/v1/NetworkPolicy"
+_RBAC_TYPES: Final = (*rbac.ROLE_TYPES, *rbac.BINDING_TYPES)
 
 
 def other_kind_problems(document: Mapping[str, Any], gates: AdmissionGates) -> Problems:
-    """Validate a manifest. Of a custom resource, only the labels and annotations are checked."""
+    """Validate a manifest. Of a custom resource, only the metadata is checked."""
     manifest = Field("", document)
-    if validate_name := _NAME_VALIDATORS.get(type_of(document)):
-        yield from validate_optional(validate_name, manifest.at("metadata.name"))
-    yield from validate_labels(literal_entries(manifest.at("metadata.labels")), gates)
-    yield from validate_annotations(literal_entries(manifest.at("metadata.annotations")), gates)
-    if type_of(document) == SERVICE_TYPE:
+    object_type = type_of(document)
+    yield from _validate_metadata(manifest["metadata"], object_type, gates)
+    if object_type == SERVICE_TYPE:
         yield from validate_labels(literal_entries(manifest.at("spec.selector")), gates)
-    for selector in networking.network_policy_selectors(manifest) if type_of(document) == _POLICY_TYPE else ():
-        if not any(is_placeholder(f"{path[-1]} {value}") for path, value in scalars_in(selector.mapping)):
-            yield from validate_label_selector(selector, gates)
-    if validate := _VALIDATORS.get(type_of(document)):
+    for selector in (each for path in _SELECTORS.get(object_type, ()) for each in manifest.each(path)):
+        yield from unless_placeholder(lambda field: validate_label_selector(field, gates), selector)
+    if validate := _VALIDATORS.get(object_type):
         yield from validate(manifest)
+    elif validate_with_gates := _VALIDATORS_WITH_GATES.get(object_type):
+        yield from validate_with_gates(manifest, gates)
 
 
-_NAME_VALIDATORS: Final[Mapping[str, _Validator]] = {
-    **dict.fromkeys((SERVICE_TYPE, "v1/Namespace"), validate_dns_label),
-    **dict.fromkeys(("v1/ConfigMap", "v1/Secret", "v1/ServiceAccount"), validate_dns_subdomain),
-    **dict.fromkeys(("v1/LimitRange", "v1/PersistentVolume", "v1/ResourceQuota"), validate_dns_subdomain),
-    **dict.fromkeys((INGRESS_TYPE, _POLICY_TYPE, _AUTOSCALER_TYPE, *extensions.WEBHOOK_TYPES), validate_dns_subdomain),
-    **dict.fromkeys((*rbac.ROLE_TYPES, *rbac.BINDING_TYPES), rbac.validate_rbac_name),
+def _validate_metadata(metadata: Field, object_type: str, gates: AdmissionGates) -> Problems:
+    if object_type in (SERVICE_TYPE, "v1/Namespace"):
+        yield from validate_optional(validate_dns_label, metadata["name"])
+    elif object_type in _RBAC_TYPES:
+        yield from validate_optional(validate_path_segment, metadata["name"])
+    elif object_type in (*_VALIDATORS, *_VALIDATORS_WITH_GATES, "v1/ServiceAccount"):
+        yield from validate_optional(validate_dns_subdomain, metadata["name"])
+    yield from validate_labels(literal_entries(metadata["labels"]), gates)
+    yield from validate_annotations(literal_entries(metadata["annotations"]), gates)
+    yield from unless_placeholder(lambda owners: validate_owners(owners, gates), metadata["ownerReferences"])
+    if object_type.startswith("v1/"):  # other groups allow a finalizer without a domain
+        yield from unless_placeholder(lambda names: validate_finalizers(names, gates), metadata["finalizers"])
+
+
+def _selectors_in(*parents: str) -> tuple[str, ...]:
+    return tuple(f"{parent}.{name}Selector" for parent in parents for name in ("namespace", "object", "pod"))
+
+
+_SELECTORS: Final[Mapping[str, tuple[str, ...]]] = {
+    _NETWORK_POLICY_TYPE: _selectors_in("spec", "spec.ingress[].from[]", "spec.egress[].to[]"),
+    "rbac.authorization.k8s.io/v1/ClusterRole": ("aggregationRule.clusterRoleSelectors[]",),
+    registration.POLICY_TYPE: _selectors_in("spec.matchConstraints"),
+    registration.POLICY_BINDING_TYPE: (*_selectors_in("spec.matchResources"), "spec.paramRef.selector"),
+    **dict.fromkeys(registration.WEBHOOK_TYPES, _selectors_in("webhooks[]")),
 }
-_VALIDATORS: Final[Mapping[str, _Validator]] = {
+_VALIDATORS: Final[Mapping[str, Callable[[Field], Problems]]] = {
     "v1/ConfigMap": config_data.validate_config_map,
+    "v1/Endpoints": endpoints.validate_endpoints,
+    "v1/Namespace": namespace_limits.validate_namespace,
     "v1/Secret": config_data.validate_secret,
+    "discovery.k8s.io/v1/EndpointSlice": endpoints.validate_endpoint_slice,
+    "networking.k8s.io/v1/IngressClass": networking.validate_ingress_class,
+    "scheduling.k8s.io/v1/PriorityClass": pod_classes.validate_priority_class,
+    "storage.k8s.io/v1/CSIDriver": storage.validate_driver,
+    "storage.k8s.io/v1/StorageClass": storage.validate_storage_class,
+    "storage.k8s.io/v1/VolumeAttributesClass": storage.validate_attributes_class,
     SERVICE_TYPE: services.validate_service,
     INGRESS_TYPE: networking.validate_ingress,
-    _POLICY_TYPE: networking.validate_network_policy,
-    _AUTOSCALER_TYPE: validate_autoscaler,
-    extensions.DEFINITION_TYPE: extensions.validate_definition,
-    **dict.fromkeys(extensions.WEBHOOK_TYPES, extensions.validate_webhooks),
+    DEFINITION_TYPE: extensions.validate_definition,
+    _NETWORK_POLICY_TYPE: networking.validate_network_policy,
+    devices.CLASS_TYPE: devices.validate_device_class,
+    extensions.API_SERVICE_TYPE: extensions.validate_api_service,
+    registration.POLICY_TYPE: registration.validate_policy,
+    registration.POLICY_BINDING_TYPE: registration.validate_policy_binding,
+    **dict.fromkeys(devices.CLAIM_TYPES, devices.validate_device_claim),
+    **dict.fromkeys(registration.WEBHOOK_TYPES, registration.validate_webhooks),
     **dict.fromkeys(rbac.ROLE_TYPES, rbac.validate_role),
     **dict.fromkeys(rbac.BINDING_TYPES, rbac.validate_binding),
+}
+_VALIDATORS_WITH_GATES: Final[Mapping[str, Callable[[Field, AdmissionGates], Problems]]] = {
+    "v1/LimitRange": namespace_limits.validate_limit_range,
+    "v1/PersistentVolume": storage.validate_volume,
+    "v1/ResourceQuota": namespace_limits.validate_quota,
+    "node.k8s.io/v1/RuntimeClass": pod_classes.validate_runtime_class,
+    **dict.fromkeys(autoscalers.TYPES, autoscalers.validate_autoscaler),
 }

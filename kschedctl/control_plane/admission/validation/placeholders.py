@@ -6,7 +6,8 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_optional_enum
+from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_enum, validate_optional_enum
+from kschedctl.sources.parsing.untyped_data import scalars_in
 
 _PLACEHOLDER: Final = re.compile(r"[$%<{\[]|__|(?<![a-zA-Z])[A-Z]{3}")
 """A variable, an encrypted value or a word in capitals."""
@@ -18,8 +19,9 @@ def is_placeholder(text: str) -> bool:
 
 
 def unless_placeholder(validate: Callable[[Field], Problems], field: Field) -> Problems:
-    """Validate a field whose value is final."""
-    if not is_placeholder(field.text):
+    """Validate a field whose value is final, with all its parts."""
+    parts = scalars_in(field.value) if isinstance(field.value, dict | list) else ()
+    if not (is_placeholder(field.text) or any(is_placeholder(f"{path[-1]} {value}") for path, value in parts)):
         yield from validate(field)
 
 
@@ -27,6 +29,27 @@ def validate_optional(validate: Callable[[Field], Problems], field: Field) -> Pr
     """Validate a field whose value is final, and not its zero value."""
     if field.value:
         yield from unless_placeholder(validate, field)
+
+
+def validate_explicit(validate: Callable[[Field], Problems], field: Field) -> Problems:
+    """Validate a field that is a pointer in Go, so that an empty value does not select its default."""
+    if field.is_set:
+        yield from unless_placeholder(validate, field)
+
+
+def validate_present(validate: Callable[[Field], Problems], field: Field) -> Problems:
+    """Check that a text is not empty, and validate it if it is final."""
+    yield from unless_placeholder(validate, field) if field.text else [field.required()]
+
+
+def validate_explicit_choice(field: Field, *choices: str) -> Problems:
+    """Check that a field is unset, a placeholder or one of some values."""
+    return unless_placeholder(lambda literal: validate_enum(literal, choices), field)
+
+
+def validate_required_choice(field: Field, *choices: str) -> Problems:
+    """Check that a field is a placeholder or one of some values."""
+    yield from validate_choice(field, *choices) if field.text else [field.required(choices=choices)]
 
 
 def validate_choice(field: Field, *choices: str) -> Problems:

@@ -6,17 +6,11 @@ from typing import Final
 
 from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_required_strings
 from kschedctl.control_plane.admission.validation.placeholders import validate_choice, validate_optional
-from kschedctl.control_plane.admission.validation.syntax import validate_dns_subdomain
+from kschedctl.control_plane.admission.validation.syntax import validate_dns_subdomain, validate_path_segment
 
 _GROUP: Final = "rbac.authorization.k8s.io"
 ROLE_TYPES: Final = (f"{_GROUP}/v1/Role", f"{_GROUP}/v1/ClusterRole")
 BINDING_TYPES: Final = (f"{_GROUP}/v1/RoleBinding", f"{_GROUP}/v1/ClusterRoleBinding")
-
-
-def validate_rbac_name(name: Field) -> Problems:
-    """Validate a name that only has to be one segment of a URL."""
-    if "/" in name.text:
-        yield name.invalid("may not contain '/'")
 
 
 def validate_role(manifest: Field) -> Problems:
@@ -44,6 +38,7 @@ def validate_binding(manifest: Field) -> Problems:
     yield from validate_choice(role["apiGroup"], _GROUP)
     yield from validate_choice(role["kind"], *(["Role"] if is_namespaced else []), "ClusterRole")
     yield from validate_required_strings(role, "kind", "name") if role.is_set else ()
+    yield from validate_optional(validate_path_segment, role["name"])
     for subject in manifest["subjects"].items:
         yield from validate_required_strings(subject, "kind", "name")
         yield from validate_choice(subject["kind"], "ServiceAccount", "User", "Group")

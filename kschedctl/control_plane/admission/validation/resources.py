@@ -58,14 +58,14 @@ NameRule = Callable[[Field, AdmissionGates], Problems]
 
 def validate_container_resources(resources: Field, pod_claims: Collection[str], gates: AdmissionGates) -> Problems:
     """Validate the requests, limits and claims of a container; `pod_claims` are the names in `spec.resourceClaims`."""
-    yield from _validate_requirements(resources, _validate_container_resource_name, gates)
+    yield from _validate_requirements(resources, validate_container_resource_name, gates)
     yield from _validate_claims(resources["claims"], pod_claims)
 
 
 def validate_overhead(overhead: Field, gates: AdmissionGates) -> Problems:
     """Validate `spec.overhead`, which the API server checks and reports as limits."""
     limits = Field(overhead.path, {"limits": overhead.value})
-    yield from _validate_requirements(limits, _validate_container_resource_name, gates)
+    yield from _validate_requirements(limits, validate_container_resource_name, gates)
 
 
 def validate_pod_resources(
@@ -129,23 +129,34 @@ def _validate_requirements(resources: Field, name_rule: NameRule, gates: Admissi
 
 def _validate_entry(name: str, field: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
     yield from name_rule(Field(field.path, name), gates)
+    yield from _validate_amount(name, field, gates)
+    if _is_hugepages(name) and not _is_whole_pages(name, field.quantity):
+        yield _as_quantity(field).invalid(f"{field.quantity} is not positive integer multiple of {name}")
+
+
+def validate_quota_entry(name: str, field: Field, gates: AdmissionGates) -> Problems:
+    """Validate one limit of a ResourceQuota."""
+    yield from validate_resource_name(field.with_value(name), gates)
+    if name == "storage":
+        yield field.with_value(name).must_be("a standard resource for quota")
+    yield from _validate_amount(name, field, gates)
+
+
+def _validate_amount(name: str, field: Field, gates: AdmissionGates) -> Problems:
     quantity = field.quantity
     if quantity < ZERO:
         yield _as_quantity(field).must_be("greater than or equal to 0")
     must_be_integer = name in _OBJECT_COUNT_RESOURCES or is_extended_resource(name)
     if must_be_integer and not _is_integer(quantity, gates):
         yield _as_quantity(field).invalid("must be an integer")
-    if _is_hugepages(name) and not _is_whole_pages(name, quantity):
-        yield _as_quantity(field).invalid(f"{quantity} is not positive integer multiple of {name}")
 
 
 def _validate_request(resources: Field, name: str, request: Quantity, limit: Field | None) -> Problems:
     """Compare a request with its limit. Resources that cannot be overcommitted need an equal limit."""
-    can_overcommit = _is_native(name) and not _is_hugepages(name)
     if limit is None:
-        if not can_overcommit:
+        if not can_overcommit(name):
             yield resources["limits"].required("Limit must be set for non overcommitable resources")
-    elif request != limit.quantity and not can_overcommit:
+    elif request != limit.quantity and not can_overcommit(name):
         error_detail = f"must be equal to {name} limit of {limit.quantity}"
         yield replace(resources["requests"].invalid_value(str(request), error_detail), resource=name)
     elif request > limit.quantity:
@@ -160,9 +171,10 @@ def _validate_request(resources: Field, name: str, request: Quantity, limit: Fie
         yield replace(problem, resource=name, edits=() if has_wrong_unit else edits)
 
 
-def _validate_container_resource_name(field: Field, gates: AdmissionGates) -> Problems:
+def validate_container_resource_name(field: Field, gates: AdmissionGates) -> Problems:
+    """Validate the name of a resource that a container can request."""
     name = field.text
-    yield from _validate_resource_name(field, gates)
+    yield from validate_resource_name(field, gates)
     if "/" not in name:
         if name not in (CPU, MEMORY, EPHEMERAL_STORAGE) and not _is_hugepages(name):
             yield field.invalid("must be a standard resource for containers")
@@ -171,13 +183,14 @@ def _validate_container_resource_name(field: Field, gates: AdmissionGates) -> Pr
 
 
 def _validate_pod_level_name(field: Field, gates: AdmissionGates) -> Problems:
-    problems = list(_validate_resource_name(field, gates))
+    problems = list(validate_resource_name(field, gates))
     yield from problems
     if not problems and not is_pod_level_resource(field.text):
         yield replace(field.unsupported(_POD_LEVEL_NAMES), edits=())  # the key is wrong, and not its value
 
 
-def _validate_resource_name(field: Field, gates: AdmissionGates) -> Problems:
+def validate_resource_name(field: Field, gates: AdmissionGates) -> Problems:
+    """Validate the name of any resource."""
     name = field.text
     yield from label_key_errors(field, gates)
     if label_key_problems(name) or "/" in name:
@@ -223,6 +236,11 @@ def _is_integer(quantity: Quantity, gates: AdmissionGates) -> bool:
     if gates.facts.integers_are_exact:
         return quantity.rounded_up_to_milli().nano % 10**9 == 0
     return quantity.milli_value() % 1000 == 0
+
+
+def can_overcommit(name: str) -> bool:
+    """Return whether the request for a resource may be below its limit."""
+    return _is_native(name) and not _is_hugepages(name)
 
 
 def _is_native(name: str) -> bool:

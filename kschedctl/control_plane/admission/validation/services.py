@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
-from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.rejection import FieldProblem
-from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_in_range
+from kschedctl.control_plane.admission.validation.addresses import PROTOCOLS, validate_cidr, validate_endpoint_address
+from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_in_range, validate_unique
 from kschedctl.control_plane.admission.validation.placeholders import (
     is_placeholder,
     unless_placeholder,
     validate_choice,
+    validate_explicit,
+    validate_explicit_choice,
     validate_optional,
 )
 from kschedctl.control_plane.admission.validation.syntax import (
@@ -23,9 +25,9 @@ from kschedctl.control_plane.admission.validation.syntax import (
     validate_ip_address,
     validate_port_num_or_name,
     validate_port_number,
+    validate_qualified_name,
 )
 
-PROTOCOLS: Final = ("SCTP", "TCP", "UDP")
 _TYPES: Final = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 _SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"
 _MAX_AFFINITY_SECONDS: Final = 86_400
@@ -38,19 +40,36 @@ def validate_service(manifest: Field) -> Problems:
     yield from validate_choice(spec["type"], *_TYPES)
     yield from _validate_ports(spec["ports"])
     yield from validate_choice(spec["sessionAffinity"], "ClientIP", "None")
-    for name in ("externalTrafficPolicy", "internalTrafficPolicy") if spec["type"].text != "ExternalName" else ():
-        yield from validate_choice(spec[name], "Cluster", "Local")
-    yield from validate_choice(spec["ipFamilyPolicy"], "PreferDualStack", "RequireDualStack", "SingleStack")
+    if spec["type"].text != "ExternalName":
+        yield from validate_choice(spec["externalTrafficPolicy"], "Cluster", "Local")
+        yield from validate_explicit_choice(spec["internalTrafficPolicy"], "Cluster", "Local")
+    yield from validate_explicit_choice(spec["trafficDistribution"], "PreferClose", "PreferSameNode", "PreferSameZone")
+    yield from validate_explicit_choice(spec["ipFamilyPolicy"], "PreferDualStack", "RequireDualStack", "SingleStack")
+    yield from validate_unique(spec["ipFamilies"].items)
     for family in spec["ipFamilies"].items:
-        yield from validate_choice(family, "IPv4", "IPv6")
+        yield from validate_explicit_choice(family, "IPv4", "IPv6")
+    yield from validate_explicit(validate_qualified_name, spec["loadBalancerClass"])
+    yield from validate_optional(validate_port_number, spec["healthCheckNodePort"])
     if spec["sessionAffinity"].text == "ClientIP":
         timeout = spec.at("sessionAffinityConfig.clientIP.timeoutSeconds")
         yield from unless_placeholder(lambda field: validate_in_range(field, 1, _MAX_AFFINITY_SECONDS), timeout)
-    for address in (*([spec["clusterIP"]] if spec["clusterIP"].text != "None" else []), *spec["externalIPs"].items):
-        yield from validate_optional(partial(validate_ip_address, strict=False), address)
+    yield from _validate_cluster_addresses(spec)
+    for address in spec["externalIPs"].items:
+        yield from unless_placeholder(validate_endpoint_address, address)
     for source_range in spec["loadBalancerSourceRanges"].items:
         yield from unless_placeholder(validate_cidr, source_range.with_value(source_range.text.strip()))
     yield from _validate_address(spec)
+
+
+def _validate_cluster_addresses(spec: Field) -> Problems:
+    first, addresses = spec["clusterIP"], spec["clusterIPs"]
+    for address in (first, *addresses.items):
+        if address.text != "None":
+            yield from validate_optional(partial(validate_ip_address, strict=False), address)
+    yield from validate_unique(addresses.items)
+    listed = addresses.strings[0] if addresses.items else first.text
+    if first.text not in ("", listed) and not is_placeholder(f"{first.text} {listed}"):
+        yield addresses.invalid("first value must match `clusterIP`")
 
 
 def _validate_ports(ports: Field) -> Problems:
@@ -68,6 +87,7 @@ def _validate_ports(ports: Field) -> Problems:
         yield from unless_placeholder(validate_port_number, port["port"])
         yield from validate_choice(port["protocol"], *PROTOCOLS)
         yield from validate_optional(validate_port_num_or_name, port["targetPort"])
+        yield from validate_explicit(validate_qualified_name, port["appProtocol"])
         yield from validate_optional(validate_port_number, port["nodePort"])
         for field_name in ("port", "nodePort"):
             number = port[field_name]
@@ -89,12 +109,23 @@ def _validate_address(spec: Field) -> Problems:
 
 
 def missing_port_problems(manifest: Field) -> Problems:
-    """Report a Service that needs ports. Without a selector, a manifest may only add to one that exists."""
+    """Report a Service that needs ports."""
     spec = manifest["spec"]
     needs_ports = spec["type"].text != "ExternalName" and spec["clusterIP"].text != "None"
     is_final = not is_placeholder(f"{spec['type'].text} {spec['clusterIP'].text}")
-    if needs_ports and is_final and spec["selector"].mapping and not spec["ports"].items:
+    if needs_ports and is_final and not spec["ports"].items:
         yield replace(spec["ports"].required(), correction="Give the Service a port, or set clusterIP to None")
+
+
+def new_service_problems(manifest: Field) -> Problems:
+    """Report what only an update of a Service may have, because the API server then drops or completes it."""
+    spec = manifest["spec"]
+    port = spec["healthCheckNodePort"]
+    settings = f"{spec['type'].text} {spec['externalTrafficPolicy'].text}"
+    if port.number and settings != "LoadBalancer Local" and not is_placeholder(settings):
+        yield port.invalid("may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'")
+    if spec["clusterIPs"].items and not spec["clusterIP"].text:
+        yield spec["clusterIPs"].invalid("must be empty when `clusterIP` is not specified")
 
 
 def service_type_problems(manifest: Field) -> Problems:
@@ -113,9 +144,8 @@ def service_type_problems(manifest: Field) -> Problems:
         return
     for port in node_ports(manifest):
         yield port.must_be_unset("may not be used when `type` is 'ClusterIP'")
-    if (policy := spec["externalTrafficPolicy"]).text and not (
-        spec["externalIPs"].items or is_placeholder(policy.text)
-    ):
+    policy = spec["externalTrafficPolicy"]
+    if policy.text and not (spec["externalIPs"].items or is_placeholder(policy.text)):
         removal = policy.removal()
         problem = policy.invalid("may only be set for externally-accessible services")
         yield replace(problem, correction=removal.instruction, edits=(removal,))
@@ -124,20 +154,3 @@ def service_type_problems(manifest: Field) -> Problems:
 def node_ports(manifest: Field) -> Iterator[Field]:
     """Yield the node ports that a Service asks for, or has."""
     return (port["nodePort"] for port in manifest.at("spec.ports").items if port["nodePort"].number)
-
-
-def parse_cidr(text: str) -> IPv4Network | IPv6Network | None:
-    """Return a network, or None if the text is none. Like the API server before 1.36, allow leading zeros."""
-    address, _, length = text.partition("/")
-    if ":" not in address:
-        address = ".".join(octet.lstrip("0") or octet[-1:] for octet in address.split("."))
-    try:
-        return ip_network(f"{address}/{int(length)}", strict=False)
-    except ValueError:
-        return None
-
-
-def validate_cidr(field: Field) -> Problems:
-    """Validate an address with a prefix length."""
-    if parse_cidr(field.text) is None:
-        yield field.invalid("must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)")

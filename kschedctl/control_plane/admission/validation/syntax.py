@@ -6,7 +6,13 @@ import re
 from ipaddress import AddressValueError, IPv4Address, IPv6Address
 
 from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_in_range
-from kschedctl.objects.name_validation import byte_length, dns_label_problems, dns_subdomain_problems, too_long_message
+from kschedctl.objects.name_validation import (
+    byte_length,
+    dns_label_problems,
+    dns_subdomain_problems,
+    label_key_problems,
+    too_long_message,
+)
 
 MAX_ID = 2**31 - 1
 """The highest valid user or group ID."""
@@ -25,6 +31,39 @@ def validate_dns_label(field: Field) -> Problems:
 def validate_dns_subdomain(field: Field) -> Problems:
     """Validate an RFC 1123 subdomain, which is what names of most objects are."""
     yield from field.invalid_each(dns_subdomain_problems(field.text))
+
+
+def validate_dns_1035_label(field: Field) -> Problems:
+    """Validate a label that starts with a letter."""
+    if dns_label_problems(field.text) or not field.text[0].isalpha():
+        yield field.invalid_value(
+            field.text,
+            "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic "
+            "character, and end with an alphanumeric character",
+        )
+
+
+def validate_kind_name(field: Field) -> Problems:
+    """Validate the name of a kind, which may have capitals."""
+    return validate_dns_1035_label(field.with_value(field.text.lower()))
+
+
+def validate_driver_name(field: Field) -> Problems:
+    """Validate the name of a CSI or DRA driver, which may have capitals."""
+    if byte_length(field.text) > 63:
+        yield field.too_long(63)
+    yield from field.invalid_each(dns_subdomain_problems(field.text.lower()))
+
+
+def validate_qualified_name(field: Field) -> Problems:
+    """Validate a name with an optional domain before it, such as `example.com/fast`."""
+    yield from field.invalid_each(label_key_problems(field.text))
+
+
+def validate_path_segment(field: Field) -> Problems:
+    """Validate a name that only has to be one segment of a URL."""
+    if "/" in field.text:
+        yield field.invalid("may not contain '/'")
 
 
 def mask_trailing_dash(name_prefix: str) -> str:

@@ -29,6 +29,7 @@ from kschedctl.control_plane.admission.validation.projected_volumes import (
 from kschedctl.control_plane.admission.validation.syntax import (
     validate_dns_label,
     validate_dns_subdomain,
+    validate_driver_name,
     validate_file_mode,
     validate_local_descending_path,
     validate_path_no_backsteps,
@@ -96,6 +97,11 @@ def _validate_volume(volume: Field, pod_name: str, gates: AdmissionGates) -> Pro
         yield volume[_EXTRA_SOURCE_ERROR_NAMES.get(source_name, source_name)].forbidden(_MULTIPLE_SOURCES_MESSAGE)
     yield from _validate_initiator_length(volume)
     yield from validate_required(name, validate_dns_label)
+
+
+def validate_volume_source(source: Field, gates: AdmissionGates) -> Problems:
+    """Validate one source, such as the field `nfs` of a volume."""
+    return _VALIDATORS_BY_SOURCE[source.path.rpartition(".")[2]](source, gates)
 
 
 def _validate_initiator_length(volume: Field) -> Problems:
@@ -285,9 +291,7 @@ def _validate_csi(volume_source: Field, gates: AdmissionGates) -> Problems:
     if not driver.text:
         yield driver.required()
     if driver.text or gates.facts.reports_missing_driver_twice:
-        if len(driver.text.encode()) > 63:
-            yield driver.too_long(63)
-        yield from driver.invalid_each(dns_subdomain_problems(driver.text.lower()))
+        yield from validate_driver_name(driver)
     if secret.is_set:
         yield from validate_required_strings(secret, "name")
         if secret["name"].text:

@@ -23,7 +23,7 @@ from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.control_plane.workloads.replica_sets import is_same_template
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.containers import ResourceRequirements
-from kschedctl.objects.digests.field_digests import APPLIED_LABELS, SUSPENDED_SPEC, value_count
+from kschedctl.objects.digests.field_digests import APPLIED_LABELS, JOB_POD_SPEC, value_count
 from kschedctl.objects.digests.template_digest import compute_digest
 from kschedctl.objects.kueue import LocalQueue
 from kschedctl.objects.manifest_spec import without_manifest
@@ -57,7 +57,12 @@ class ObjectValidation(AdmissionPlugin):
         violations = [] if request.is_answered else list(self._invalid_fields(request))
         yield from violations
         if request.method and not any(violation.is_certain for violation in violations):
-            from kschedctl.control_plane.apiserver.client_side_apply import patch_order_doubts, repeated_port_doubts
+            from kschedctl.control_plane.apiserver.client_side_apply import (
+                is_too_large,
+                patch_order_doubts,
+                repeated_port_doubts,
+                size_doubts,
+            )
             from kschedctl.control_plane.apiserver.server_side_apply import apply_violations
             from kschedctl.control_plane.apiserver.variable_clashes import applied_clashes
 
@@ -76,6 +81,9 @@ class ObjectValidation(AdmissionPlugin):
                     yield from dry_run_violations(merge, request.old_object, self.inputs.gates)
             if request.method.is_server_side is False:
                 yield from patch_order_doubts(document, request.old_object, self.inputs.release)
+                is_annotated = not (request.method.replaces or request.method.applier.stores_manifest)
+                if is_annotated and request.object is None and is_too_large(document):
+                    yield from size_doubts(exported_object(request, document, self.inputs))
                 if request.old_object and not request.method.replaces:
                     yield from repeated_port_doubts(document, earlier_versions(request, document, self.inputs))
 
@@ -100,10 +108,10 @@ class ObjectValidation(AdmissionPlugin):
                 yield RuleViolation.of(problem, rule="apply-rejected")
         problems = [] if live is None else list(self._update_problems(live, obj, document))
         if request.partial is not None and not document:
-            from kschedctl.control_plane.apiserver.patch_validation import patch_violations, with_job_settings
+            from kschedctl.control_plane.apiserver.patch_validation import patch_violations
 
-            partial = with_job_settings(request.partial, exported_object(request, request.partial.new, self.inputs))
-            yield from patch_violations(obj, partial, fallback, self.inputs.gates)
+            exported = exported_object(request, request.partial.new, self.inputs)
+            yield from patch_violations(obj, request.partial, fallback, exported, self.inputs.gates)
         if request.partial is not None and live is not None:
             problems = problems or list(removal_problems(live, obj, self.inputs.gates))
         for problem in problems:
@@ -190,12 +198,12 @@ def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str
     live = live_job.spec.template
     applied = with_kueue_fields(applied_job, live_job).spec.template
     stored = Field("", without_unknown_fields(document)).at("spec.template").mapping
+    digest = (live_job.metadata.kschedctl_digests or {}).get(JOB_POD_SPEC)
+    if digest and stored and not any(validate_value_types(document)):
+        specs = stored.get("spec"), document["spec"]["template"].get("spec")
+        if all(compute_digest({"spec": spec}) != digest for spec in specs):
+            return True
     if live_job.spec.suspend:
-        digest = (live_job.metadata.kschedctl_digests or {}).get(SUSPENDED_SPEC)
-        if digest and stored and not any(validate_value_types(document)):
-            specs = stored.get("spec"), document["spec"]["template"].get("spec")
-            if all(compute_digest({"spec": spec}) != digest for spec in specs):
-                return True
         return not is_same_template(_fixed_while_suspended(applied, gates), _fixed_while_suspended(live, gates))
     if stored and not any(validate_value_types(document)) and compute_digest(stored) == live.kschedctl_digest:
         applied = replace(applied, kschedctl_digest=live.kschedctl_digest)  # the server dropped the other fields

@@ -1,4 +1,4 @@
-"""The API server's validation of the manifests that create no pods."""
+"""The API server's validation of the manifests that create no pods. Its rules load with the first such manifest."""
 
 from __future__ import annotations
 
@@ -8,28 +8,25 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.rejection import FieldProblem, RuleViolation
-from kschedctl.control_plane.admission.validation.extensions import DEFINITION_TYPE
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.admission.validation.manifests import has_own_rules
-from kschedctl.control_plane.admission.validation.networking import new_ingress_problems
-from kschedctl.control_plane.admission.validation.other_kinds import (
-    INGRESS_TYPE,
+from kschedctl.control_plane.admission.validation.object_types import (
+    DEFINITION_TYPE,
     SERVICE_TYPE,
-    other_kind_problems,
     type_of,
 )
 from kschedctl.control_plane.admission.validation.rbac import BINDING_TYPES
-from kschedctl.control_plane.admission.validation.services import missing_port_problems, service_type_problems
+from kschedctl.control_plane.admission.validation.services import service_type_problems
 from kschedctl.control_plane.admission.validation.value_types import unserved_kind_problem, validate_value_types
 from kschedctl.control_plane.apiserver.earlier_versions import (
     Document,
     EarlierVersions,
     earlier_versions,
+    with_kept_fields,
 )
 from kschedctl.control_plane.apiserver.guessed_values import GuessedCharts, with_placeholders
 from kschedctl.control_plane.apiserver.node_ports import allocation_violations
 from kschedctl.control_plane.apiserver.plugin import AdmissionPhase, AdmissionPlugin
-from kschedctl.control_plane.apiserver.refused_updates import refused_update
 from kschedctl.control_plane.apiserver.request import AdmissionRequest, Verb
 from kschedctl.control_plane.workloads.manifest_set import record_of
 from kschedctl.control_plane.workloads.release import Release
@@ -56,13 +53,15 @@ class OtherKindValidation(AdmissionPlugin):
 
     def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         """See `AdmissionPlugin.validate`. `ObjectValidation` reports a value of the wrong type."""
+        from kschedctl.control_plane.apiserver.refused_updates import refused_update
+
         merge = self.inputs.release.merges.get(request.key)
         document = merge.written if merge else request.document or {}
         if request.object is not None and any(each.rule == "apply-rejected" for each in request.violations):
             return
         earlier = earlier_versions(request, document, self.inputs)
         violations = [*self._invalid_fields(request, document, earlier), *self._custom(request, document, earlier)]
-        change = refused_update(request, document, earlier)
+        change = refused_update(request, document, earlier, is_exact=merge is not None and merge.history.is_exact)
         if not (violations or change) or any(validate_value_types(document)):
             return
         record = record_of(SkippedObject("", request.key.kind, Place(), document))
@@ -84,6 +83,9 @@ class OtherKindValidation(AdmissionPlugin):
             yield _violation(unserved)
             return
         problems = self._problems(document)
+        if problems and earlier.live:  # an update may keep an invalid value
+            stored = self._problems(earlier.live)
+            problems = [problem for problem in problems if problem not in stored]
         if problems and self._guessed_charts.have_rendered(document):
             # The base revision was rendered with the same guesses, so what it shares may well be due to them.
             shared = self._problems(earlier.manifest)
@@ -96,21 +98,54 @@ class OtherKindValidation(AdmissionPlugin):
                 yield replace(violation, is_certain=violation.is_certain and is_certain)
 
     def _problems(self, document: Document) -> list[FieldProblem]:
+        from kschedctl.control_plane.admission.validation.other_kinds import other_kind_problems
+
         return list(other_kind_problems(with_placeholders(document), self.inputs.gates))
 
     def _unsuitable_fields(
         self, request: AdmissionRequest, document: Document, earlier: EarlierVersions
     ) -> Iterator[RuleViolation]:
         """Yield the errors that depend on what the cluster has, or on the question."""
+        from kschedctl.control_plane.admission.validation.omissions import creation_problems
+        from kschedctl.control_plane.apiserver.invalid_expressions import expression_problems
+
+        if self.inputs.release.is_for_deployment:  # otherwise a Service's selector may be there only to spread pods
+            yield from self._omissions(request, document, earlier)
+        if document != earlier.manifest and (problems := list(expression_problems(document))):
+            stored = list(expression_problems(earlier.live or earlier.manifest))
+            yield from (_violation(problem, is_certain=False) for problem in problems if problem not in stored)
         if type_of(document) == SERVICE_TYPE:
             yield from allocation_violations(request.key, document, self.inputs)
             yield from _service_type_violations(request, document, earlier)
-            if self.inputs.release.is_for_deployment:  # otherwise its selector may be there only to spread pods
-                yield from map(_violation, missing_port_problems(Field("", document)))
-        elif type_of(document) == INGRESS_TYPE and not any(earlier):
-            exported = self.inputs.cluster.exported.of_kind("networking.k8s.io", "Ingress")
-            if self.inputs.release.base_objects is not None or any(exported):  # it seems to be new
-                yield from (_violation(each, is_certain=False) for each in new_ingress_problems(Field("", document)))
+        if (problems := list(creation_problems(document))) and self._seems_new(request, document, earlier):
+            yield from (_violation(problem, is_certain=False) for problem in problems)
+
+    def _omissions(
+        self, request: AdmissionRequest, document: Document, earlier: EarlierVersions
+    ) -> Iterator[RuleViolation]:
+        """Yield the fields that a new object lacks, or that an update removes from one that needs them."""
+        from kschedctl.control_plane.admission.validation.omissions import omission_problems
+
+        if not (problems := list(omission_problems(document))):
+            return
+        is_new_class = request.object is not None and request.old_object is None and not request.key.namespace
+        if is_new_class or Field("", document).at("spec.selector").mapping:
+            yield from map(_violation, problems)
+        elif any(earlier):
+            result = with_kept_fields(document, earlier.live, earlier.manifest)
+            tolerated = list(omission_problems(earlier.live or earlier.manifest))
+            removals = (problem for problem in omission_problems(result) if problem not in tolerated)
+            yield from (_violation(problem, is_certain=False) for problem in removals)
+        elif self._seems_new(request, document, earlier):
+            yield from (_violation(problem, is_certain=False) for problem in problems)
+
+    def _seems_new(self, request: AdmissionRequest, document: Document, earlier: EarlierVersions) -> bool:
+        """Return whether the input lacks an object although it has a base revision, or others of its kind."""
+        if any(earlier) or request.old_object is not None:
+            return False
+        group = str(document.get("apiVersion")).rpartition("/")[0]
+        exported = self.inputs.cluster.exported.of_kind(group, request.key.kind)
+        return self.inputs.release.base_objects is not None or any(exported)
 
     def _custom(
         self, request: AdmissionRequest, document: Document, earlier: EarlierVersions

@@ -10,7 +10,11 @@ from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from typing import Any, Final
 
+from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.objects.digests.template_digest import normalized
+from kschedctl.objects.manifest_spec import pod_spec_of
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patches.json_patch import apply_patch, pointer, remove_op, value_at
 from kschedctl.objects.patches.strategic_merge import strategic_merge
 
 SPREAD_CONSTRAINTS: Final = "topologySpreadConstraints"
@@ -39,6 +43,21 @@ def misapplied_constraints(
             entries = patched
         result += entries
     return result if differs else None
+
+
+def without_swallowed_repeats(document: Mapping[str, Any], live: TopLevel) -> Mapping[str, Any]:
+    """Drop the exact repeats of a constraint whose key the live object has. A patch merges them into that one."""
+    if (live_spec := pod_spec_of(live)) is None:
+        return document
+    path = (*template_path(type(live).__name__), "spec", SPREAD_CONSTRAINTS)
+    entries = value_at(document, pointer(*path))
+    keys = [constraint.topology_key for constraint in live_spec.topology_spread_constraints]
+    repeats = [
+        remove_op(*path, index)
+        for index, entry in enumerate(entries if isinstance(entries, list) else ())
+        if entry in entries[:index] and entry.get(_KEY) in keys
+    ]
+    return apply_patch(document, repeats[::-1]) if repeats else document
 
 
 def _with_key(entries: _Entries, key: object) -> _Entries:

@@ -15,16 +15,13 @@ from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.context import SYSTEM_PRIORITY_CLASSES, AdmissionContext
 from kschedctl.control_plane.admission.priority import class_conflicts, priority_problems, resolve_priority
-from kschedctl.control_plane.admission.rejection import RuleViolation
 from kschedctl.control_plane.admission.runtime_class import OVERHEAD_WITHOUT_CLASS
 from kschedctl.control_plane.admission.validation.field import Field
-from kschedctl.control_plane.apiserver.request import AdmissionRequest, Refused
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.control_plane.workloads.release import ignored_hooks
 from kschedctl.control_plane.workloads.workload import key_of, setting_of, user_facing_key
-from kschedctl.diagnosis.findings.checks.admission import APPLY_REJECTED, write_findings
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, SettledCluster
@@ -112,27 +109,6 @@ def released_pods(settled: SettledCluster) -> Iterator[Finding]:
             settings=[setting_of(key, *_spec_path(obj), field) for field in errors],
             proposals=_proposals(obj, spec, list(errors), context),
         )
-
-
-@runs_on(AppliedObjects)
-def incomplete_objects(applied: AppliedObjects) -> Iterator[Finding]:
-    """Report the classes and PersistentVolumes of a gate that cannot be created. An update may omit fields."""
-    release = applied.release
-    if not release.is_for_deployment:
-        return
-    from kschedctl.control_plane.admission.validation.cluster_objects import (
-        validate_cluster_object,  # only a gate needs it
-    )
-
-    live = applied.cluster.session.admission_inputs.cluster.store
-    documents = applied.cached(_documents)
-    for obj in release.objects:
-        problems = validate_cluster_object(Field("", documents.get(id(obj))))
-        violations = tuple(RuleViolation.of(problem, rule=APPLY_REJECTED.id) for problem in problems)
-        is_answered = release.dry_run is not None and release.dry_run.outcome(obj).is_decisive
-        if violations and not is_answered and live.find(type(obj), obj.name) is None:
-            request = AdmissionRequest.write(obj, violations=violations)
-            yield from write_findings([Refused(request, violations)], release)
 
 
 def _spec_with_own_values(obj: TopLevel) -> PodSpec | None:

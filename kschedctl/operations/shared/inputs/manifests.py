@@ -109,11 +109,13 @@ def _merged_into_cluster(
 ) -> ManifestSet:
     """Return the manifests as the API server would store them, if the input shows how their tool merges them."""
     chart = next((path for path in paths if isinstance(path, RenderedChart)), None)
-    kinds = set(map(type, manifests.objects)) - {Pod}
-    names = {obj.metadata.name for obj in manifests.objects}
+    mergeable = [obj for obj in manifests.objects if type(obj) is not Pod or _repeats_constraint(obj)]
+    kinds = set(map(type, mergeable))
+    names = {obj.metadata.name for obj in mergeable}
     namesakes = [obj for obj in cluster.objects if type(obj) in kinds and obj.metadata.name in names] if kinds else []
     is_stored = chart is not None and bool(chart.stored.strip())
-    if not (is_stored or (chart and base) or any(obj.metadata.kschedctl_ownership for obj in namesakes)):
+    shows_tool = any(obj.metadata.kschedctl_ownership or type(obj) is Pod for obj in namesakes)
+    if not (is_stored or (chart and base) or shows_tool):
         return manifests
     from kschedctl.operations.shared.inputs.helm_output import stored_release  # a new object needs neither
     from kschedctl.whatif.changes.merges import with_merges
@@ -121,6 +123,12 @@ def _merged_into_cluster(
     previous = stored_release(chart, cluster) if chart and is_stored else base
     live = namesakes + [obj for obj in cluster.objects if type(obj) is ReplicaSet and _owner_name(obj) in names]
     return with_merges(replace(manifests, helm=chart.run if chart else None), live, previous, is_stored=is_stored)
+
+
+def _repeats_constraint(pod: Pod) -> bool:
+    """That is the only case in which the merge of a Pod differs from its manifest in a field that is simulated."""
+    constraints = pod.spec.topology_spread_constraints
+    return any(constraint in constraints[:index] for index, constraint in enumerate(constraints))
 
 
 def _owner_name(replica_set: ReplicaSet) -> str | None:

@@ -285,16 +285,33 @@ def test_transition_rule_reads_the_export_or_the_base_revision(name):
     ("stored", "written"),
     [
         ({}, {"interval": "${INTERVAL}", "listener": {"protocol": "${PROTOCOL}", "tls-mode": "a"}}),
-        ({}, {"few": [1, 2, 3], "timeout": "1s"}),
         ({"percent": 101}, {"percent": 101, "size": 1}),
         ({"target": {"name": "from-a-webhook"}}, {"target": {}}),
         ({"storage": {"className": "from-a-webhook"}}, {"storage": {}}),
         ({"storage": {"className": "fast"}}, {"storage": {"className": "${CLASS}"}}),
     ],
-    ids=["placeholders", "unsupported rules", "ratcheting", "kept field", "kept immutable field", "replaced later"],
+    ids=["placeholders", "ratcheting", "kept field", "kept immutable field", "replaced later"],
 )
 def test_custom_resource_passes_what_the_server_may_accept(stored, written):
     assert refusal(o.widget(written), cluster=[o.WIDGET_CRD, live(o.widget(stored))]) is None
+
+
+@pytest.mark.parametrize(
+    ("stored", "base", "written", "expected"),
+    [
+        (None, None, {"few": [1]}, "unknown"),
+        (None, None, {"size": 1}, None),
+        ({"few": [1]}, None, {"few": [2]}, "unknown"),
+        ({"few": [1]}, None, {"few": [1], "size": 2}, None),
+        (None, {"few": [1]}, {"few": [2]}, "unknown"),
+        (None, {"few": [1]}, {"few": [1], "size": 2}, None),
+        ({"few": [2]}, {"few": [1]}, {"few": [1], "size": 2}, None),
+    ],
+)
+def test_unsupported_rule_has_a_say_only_on_a_new_value(stored, base, written, expected):
+    cluster = [o.WIDGET_CRD, *([live(o.widget(stored))] if stored else [])]
+
+    assert weight_of("apply-may-fail", cluster, [o.widget(written)], base and [o.widget(base)]) == expected
 
 
 def test_error_in_a_custom_resource_does_not_show_its_value():
