@@ -18,12 +18,14 @@ from kschedctl.objects.digests.template_digest import with_digest
 from kschedctl.objects.events import ROUTINE_REASONS
 from kschedctl.objects.kinds import EVENTS, Kind
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
 from kschedctl.sources.applied.kept_annotations import AnnotationFilter
 from kschedctl.sources.parsing.line_map import FieldPath, path_text
 from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode_slowly
 from kschedctl.sources.recorded.cluster_autoscaler import with_autoscaler_command
 from kschedctl.sources.recorded.csi_registration import with_csi_driver
 from kschedctl.sources.recorded.evidence import Evidence, with_managed_fields
+from kschedctl.sources.recorded.ready_times import with_ready_time
 from kschedctl.sources.snapshots.snapshot import Note
 from kschedctl.sources.stored_forms.reduction import reduce_object
 from kschedctl.sources.validation.auxiliary_objects import decode_auxiliary, malformed_note
@@ -248,6 +250,8 @@ class _Lister:
             self._on_source(obj, raw_json)
         obj = with_csi_driver(with_field_digests(obj, raw_json), raw_json)
         obj = with_managed_fields(with_autoscaler_command(with_digest(obj, raw_json), raw_json), raw_json)
+        if isinstance(obj, Pod):
+            obj = with_ready_time(obj, raw_json)
         for path, raw_quantity in self._quantity_check.find_invalid(obj):
             raise self._decode_error(path, quantity_message(path, raw_quantity))
         return reduce_object(

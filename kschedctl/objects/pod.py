@@ -278,6 +278,8 @@ class PodStatus(KubeObject, frozen=True):
     """Why the kubelet rejected or evicted the pod, such as `OutOfcpu`."""
     message: str = ""
     """The kubelet's words for `reason`. A snapshot keeps them only for a pod that it evicted or rejected."""
+    kschedctl_ready_time: str | None = None
+    """When the pod of a ReplicaSet last became ready, if that was long after `start_time`."""
 
     @property
     def all_container_statuses(self) -> tuple[ContainerStatus, ...]:

@@ -33,7 +33,8 @@ def replica_deletion_order(
     """Sort pods in the order that a ReplicaSet deletes them, as upstream ActivePodsWithRanks does.
 
     The criteria, in order: unassigned, earlier phase, not ready, lower deletion cost, more related pods on the same
-    node, younger, lower UID. Snapshots lack the time since a pod became ready, so its start time stands in.
+    node, ready for a shorter time, lower UID. The start time stands in for a ready time that is close to it.
+    Restart counts decide only between pods that became ready in the same second, which `rank` orders.
 
     Args:
         pods: The pods of one ReplicaSet.
@@ -63,7 +64,7 @@ def job_deletion_order(pods: Iterable[Pod], rank: Callable[[str], int] = _no_ran
 
 def _age_rank(pod: Pod, now: float | None) -> float:
     """Follow upstream logarithmicRankDiff, which counts nanoseconds. A simulated pod has no time and is youngest."""
-    timestamp = pod.status.start_time or pod.metadata.creation_timestamp
+    timestamp = pod.status.kschedctl_ready_time or pod.status.start_time or pod.metadata.creation_timestamp
     if not timestamp or (started_at := epoch_seconds(timestamp)) is None:
         return -math.inf
     if now is None:

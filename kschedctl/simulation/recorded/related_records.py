@@ -142,7 +142,7 @@ class _RecordIndex:
         by_status: dict[Hashable, list[Record]] = {}
         for pod in pods:
             key = WorkloadKey("Pod", pod.namespace, pod.name)
-            status = msgspec.json.encode(replace(pod.status, start_time=None))
+            status = msgspec.json.encode(replace(pod.status, start_time=None, kschedctl_ready_time=None))
             kind = (
                 key
                 if key in self._events

@@ -61,6 +61,7 @@ from kschedctl.sources.recorded.csi_registration import with_csi_driver
 from kschedctl.sources.recorded.evidence import EVIDENCE_TYPES, with_managed_fields
 from kschedctl.sources.recorded.object_names import NAMED_TYPES
 from kschedctl.sources.recorded.pod_metrics import POD_METRICS_TYPES, is_listed_pod_metrics
+from kschedctl.sources.recorded.ready_times import with_ready_time
 from kschedctl.sources.snapshots.completeness import OBJECT_MALFORMED
 from kschedctl.sources.snapshots.snapshot import Note, is_snapshot
 from kschedctl.sources.snapshots.stored_kinds import unstored_kinds, with_unstored_kinds
@@ -163,7 +164,7 @@ class ObjectCollector(CollectedObjects):
         if not obj.metadata.owner_references:
             return self._with_digest(obj, source)
         self.usage.note_restarts(obj, source)
-        return obj
+        return with_ready_time(obj, source)
 
     def _add_snapshot(self, json_text: bytes | memoryview | msgspec.Raw, object_path: FieldPath) -> int:
         """Add a snapshot's objects. Return how many pods come first, whose templates are already validated."""
@@ -456,6 +457,7 @@ class ObjectCollector(CollectedObjects):
             self.exported.add_simulated(obj, kind, source)
         if obj.__class__ is Pod:
             self.usage.note_restarts(obj, source)
+            obj = with_ready_time(obj, source)
             self._bare_pod_count += not obj.metadata.owner_references
             is_digested = self._bare_pod_count <= _MAX_DIGESTED_PODS or _has_deploy_marks(obj)
             return _with_live_digests(obj, source) if is_digested else obj

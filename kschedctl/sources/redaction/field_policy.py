@@ -113,7 +113,7 @@ KEPT: Final = MappingProxyType(
         pod_volumes.CsiVolumeSource: ("driver",),
         pod_volumes.AzureDisk: ("kind",),
         pod_volumes.PodCertificateProjection: ("key_type",),
-        p.PodStatus: ("phase", "start_time", "reason"),
+        p.PodStatus: ("phase", "start_time", "reason", "kschedctl_ready_time"),
         p.ExtendedResourceMapping: ("resource_name", "request_name"),
         p.NodeAllocatableMapped: ("name",),
         p.NodeAllocatableOverheadOfClaim: ("name",),

@@ -39,7 +39,8 @@ def requested_total(objects: Iterable[TopLevel]) -> Resources:
 
 def _cached_requests(requests_cache: dict[bytes, Mapping[str, Quantity]], pod: Pod) -> Mapping[str, Quantity]:
     """Return a pod's requests, computing them only once for equivalent pods."""
-    cache_key = _encode((replace(pod.spec, node_name=""), replace(pod.status, start_time=None)))
+    status = replace(pod.status, start_time=None, kschedctl_ready_time=None)
+    cache_key = _encode((replace(pod.spec, node_name=""), status))
     if cache_key not in requests_cache:
         requests_cache[cache_key] = pod_requests_with_status(pod.spec, pod.status, ResizeRules())
     return requests_cache[cache_key]

@@ -27,7 +27,7 @@ def fold_pods(pods: Iterable[Pod]) -> tuple[list[bytes], list[PodRow]]:
             kind="",
             metadata=replace(metadata, name="", uid="", creation_timestamp=None),
             spec=replace(spec, node_name=""),
-            status=replace(status, start_time=None),
+            status=replace(status, start_time=None, kschedctl_ready_time=None),
         )
         template_index = index_by_template.setdefault(_encode(template), len(index_by_template))
         pod_rows.append(
@@ -38,6 +38,7 @@ def fold_pods(pods: Iterable[Pod]) -> tuple[list[bytes], list[PodRow]]:
                 node_name=spec.node_name,
                 creation_timestamp=metadata.creation_timestamp,
                 start_time=status.start_time,
+                ready_time=status.kschedctl_ready_time,
             )
         )
     return list(index_by_template), pod_rows
@@ -48,10 +49,12 @@ def unfold_pods(templates: Sequence[Pod], pod_rows: Iterable[PodRow]) -> Iterato
     template_parts = [(pod.metadata, pod.spec, pod.status) for pod in templates]
     for row in pod_rows:
         metadata, spec, status = template_parts[row.template]
+        if row.start_time is not None:
+            status = replace(status, start_time=row.start_time, kschedctl_ready_time=row.ready_time)
         yield Pod(
             api_version="v1",
             kind="Pod",
             metadata=replace(metadata, name=row.name, uid=row.uid, creation_timestamp=row.creation_timestamp),
             spec=replace(spec, node_name=row.node_name) if row.node_name else spec,
-            status=replace(status, start_time=row.start_time) if row.start_time is not None else status,
+            status=status,
         )

@@ -131,6 +131,7 @@ class PodRow(_HeaderPart, frozen=True, gc=False):
     node_name: str = ""
     creation_timestamp: str | None = None
     start_time: str | None = None
+    ready_time: str | None = None
 
 
 def recorded_served_kinds(headers: Sequence[Header]) -> ServedKinds:
