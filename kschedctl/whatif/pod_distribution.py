@@ -15,6 +15,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.plugins.pod_topology_spread import PodTopologySpread
 from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.control_plane.workloads import WorkloadKey
@@ -169,7 +170,10 @@ def _distributions(store: Store, session: Session, pods: Sequence[Pod]) -> Itera
         if counted_pods := _counted_pods(store, rule, pods):
             topology_key = _meant_key(rule.term.topology_key, store.nodes)
             distribution = _distribution(
-                topology_key, _counted_nodes(rule, sample, nodes, session), counted_pods, rule
+                topology_key,
+                counted_nodes(rule.term, session.find(sample.namespace, sample.name), nodes, session),
+                counted_pods,
+                rule,
             )
             if len(distribution.counts) > 1:  # One domain has no skew, but the pods may still crowd into it.
                 ruled_keys.add(topology_key)
@@ -190,15 +194,16 @@ def _candidate_nodes(store: Store, pods: Sequence[Pod]) -> list[Node]:
     return [node for node in all_nodes if node.name in names]
 
 
-def _counted_nodes(rule: SpreadSetting, pod: Pod, nodes: Sequence[Node], session: Session) -> Sequence[Node]:
+def counted_nodes(
+    rule: TopologySpreadConstraint | PodAffinityTerm, record: PodRecord | None, nodes: Sequence[Node], session: Session
+) -> Sequence[Node]:
     """Return those of some nodes that the pod's scheduler counts for a rule."""
-    record = session.find(pod.namespace, pod.name)
     framework = session.scheduler.framework(record.pod.spec.scheduler_name) if record else None
     name = PodTopologySpread.spec.name
     plugin = framework.plugin(name) if framework and framework.has_plugin(name) else None
-    if record is None or not isinstance(plugin, PodTopologySpread) or isinstance(rule.term, PodAffinityTerm):
+    if record is None or not isinstance(plugin, PodTopologySpread) or isinstance(rule, PodAffinityTerm):
         return nodes
-    is_included = plugin.constraint_builder.included_nodes(rule.term, record, session.cluster)
+    is_included = plugin.constraint_builder.included_nodes(rule, record, session.cluster)
     return [node for node in nodes if is_included[session.cluster.nodes.row_of[node.name]]]
 
 

@@ -10,6 +10,7 @@ nodes reject it. Most functions yield a `Remark` only if they apply. A remark's 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import compress
 from typing import Final
 
 import numpy as np
@@ -47,6 +48,7 @@ from kschedctl.objects.text.phrases import format_names, lower_first, plural
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.whatif.own_nodes import marks_out_of_service
+from kschedctl.whatif.pod_distribution import counted_nodes
 from kschedctl.whatif.template_proposals import in_template
 
 AVOIDED_WORKLOAD: Final = "AvoidedWorkload"
@@ -138,10 +140,12 @@ def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
     ]
     is_spread = code == CauseCode.SPREAD_MIN_DOMAINS
     if is_spread:
-        needed = max(
-            (constraint.min_domains or 1 for constraint in hard_constraints if constraint.topology_key == key),
-            default=0,
-        )
+        rules = [constraint for constraint in hard_constraints if constraint.topology_key == key]
+        needed = max((rule.min_domains or 1 for rule in rules), default=0)
+        cluster = facts.session.cluster
+        nodes = list(compress(cluster.nodes.objects, cluster.present.mask))
+        counted = (node for rule in rules for node in counted_nodes(rule, facts.pod, nodes, facts.session))
+        domains = sorted({node.metadata.labels[key] for node in counted if key in node.metadata.labels})
     elif _repels_itself(workload, spec, key):
         needed = workload.spec.replicas or 1
     else:
