@@ -18,6 +18,7 @@ from kschedctl.objects.reporting.report_object import Setting as Setting
 from kschedctl.objects.reporting.report_object import doc as doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_facts import WorkloadFacts
+from kschedctl.reports.trial_report import TrialReport
 from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
 
 API_VERSION: Final = "kschedctl.dev/v1alpha1"
@@ -198,7 +199,6 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     commands: Annotated[list[str], doc("Shell commands for `nextStep`.")] = []
     next_step_first: Annotated[bool, doc("Whether `nextStep` precedes the fixes, which only work around it.")] = False
     next_step_tested: Annotated[bool, doc("Whether `nextStep` has passed a simulation.")] = False
-    next_step_stops_pods: Annotated[bool, doc("Whether `nextStep` stops running pods.")] = False
     alternative: Annotated[str, doc("What to do in place of adding nodes. May be empty.")] = ""
     stated_changes: Annotated[list[str], doc("The ends of the paths whose earlier values `text` gives.")] = []
     proposals: Proposals = []
@@ -399,10 +399,7 @@ class ScaleUpReport(ReportObject, frozen=True, kw_only=True):
     count_range: Annotated[
         list[int], doc("The fewest and the most new nodes in the orders of events that were tried. Empty if equal.")
     ] = []
-    helps: Annotated[
-        list[str], doc("The workloads that get pods on the new nodes, and then lack none. DaemonSets are left out.")
-    ] = []
-    remaining: Annotated[list[str], doc("The workloads that get pods on the new nodes, and still lack some.")] = []
+    trial: Annotated[TrialReport, doc("What the nodes do for the workloads that get pods on them.")] = TrialReport()
 
     @property
     def count(self) -> int:

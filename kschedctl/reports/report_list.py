@@ -10,7 +10,7 @@ from typing import Annotated, Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes, joined_fixes
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import SummaryField
 from kschedctl.reports.command_target import addressed, target_cluster
@@ -49,7 +49,7 @@ class ReportList:
         self._shared_fixes: Sequence[FixReport] = ()
         self._caveats = dict.fromkeys(caveats)
         self._verdicts = Counter[str]("unknown" for caveat in caveats if caveat.is_open)
-        self._own_fixes = list[FixReport]()
+        self._own_fixes = list[Sequence[FixReport]]()
         self._outcomes = dict[bool, str | None]()
         self._cluster: ClusterSummary | None = None
         self._blocked = dict[NamedObject, Blocked]()
@@ -65,7 +65,7 @@ class ReportList:
                 report = addressed(report, self._cluster)
             if verdict := getattr(report, "verdict", None):
                 self._verdicts[verdict] += 1
-                self._own_fixes += report.fixes
+                self._own_fixes.append(report.fixes)
                 self._caveats |= dict.fromkeys(finding for finding in report.findings if finding.is_open)
                 self._outcomes.setdefault(verdict == "no", getattr(report, "outcome", None))
                 for entry in report.blocked_workloads:
@@ -90,17 +90,17 @@ class ReportList:
             verdict=verdict, findings=list(self._caveats), outcome=outcome, blocked=list(self._blocked.values())
         )
         if not self.has_several_failures:
-            return replace(summary, fixes=self._own_fixes)
+            return replace(summary, fixes=joined_fixes(*self._own_fixes))
         from kschedctl.diagnosis.advice.search.proof import beside_other_failures  # only failures need it
 
         # A fix for one item leaves the others as they are.
-        own = (beside_other_failures(fix, fix.proof) for fix in self._own_fixes)
+        own = ([beside_other_failures(fix, fix.proof) for fix in fixes] for fixes in self._own_fixes)
         # So does a shared one, if its simulation does not show that item's failure.
         shared = (
             fix if self._blocked.keys() <= set(fix.helps) else beside_other_failures(fix, fix.proof)
             for fix in addressed(list(shared_fixes), self._cluster)
         )
-        return replace(summary, fixes=joined_fixes(shared, distinct_fixes(own)))
+        return replace(summary, fixes=joined_fixes(shared, *own))
 
 
 class MaskedList(ReportList):

@@ -65,13 +65,6 @@ class SpreadAfterRollout(Struct, frozen=True):
         return self.skew > self.max_skew
 
 
-def violated_spreads(
-    session: Session, tracked_pods: Sequence[TrackedPod], rollouts: Sequence[RolloutResult]
-) -> list[SpreadAfterRollout]:
-    """Return the spread constraints that completed rollouts leave violated."""
-    return [spread for spread in spreads_after_rollout(session, tracked_pods, rollouts) if spread.is_violated]
-
-
 def spreads_after_rollout(
     session: Session, tracked_pods: Sequence[TrackedPod], rollouts: Sequence[RolloutResult]
 ) -> list[SpreadAfterRollout]:

@@ -72,9 +72,19 @@ def test_architecture_lists_the_layers_inside_a_package(contract):
 
 
 def test_one_function_writes_the_label_of_a_tested_step():
-    label = re.compile(r'"(partly )?tested[" ]|\((un)?tested( in |\)[^:])')
+    label = re.compile(r'"(partly )?tested[" ]|\((un)?tested( in |\)[^:])|\(verified[ )]|"verified( as|" if)')
     assert [short(path) for path in SOURCES if label.search(path.read_text())] == [
         "kschedctl/diagnosis/causes/steps/kinds.py"
+    ]
+
+
+def test_few_modules_say_that_a_change_has_failed_its_trial():
+    """Any other such sentence must word a trial's record. The README of `advice` says why two of these do not."""
+    claim = re.compile(r'failed_test=(f?"\w|outcome)|revised_hint=')
+    assert [short(path) for path in SOURCES if claim.search(path.read_text())] == [
+        "kschedctl/diagnosis/causes/diagnosis/hint_trials.py",
+        "kschedctl/operations/gate/scenario_fixes.py",
+        "kschedctl/reports/diagnostic/advice_results.py",
     ]
 
 

@@ -49,6 +49,7 @@ from kschedctl.whatif.changes.object_changes import (
     reference_key,
     removals_within,
 )
+from kschedctl.whatif.trial_record import Revision
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.workloads.merge.documents import Merge
@@ -131,6 +132,10 @@ class Definitions(Struct, frozen=True, dict=True):
         if not isinstance(change, JsonPatch) or manifest_index(self.release.objects, change.reference) is not None:
             return change
         return with_recreation(change)
+
+    def revision_of(self, workload: WorkloadKey) -> Revision:
+        """Return which revision of a workload a question is about."""
+        return "new" if self.file_of(Reference(*workload)) else "deployed"
 
     def file_of(self, target: Reference) -> str | None:
         """Return the file that defines an object, if the release has it."""

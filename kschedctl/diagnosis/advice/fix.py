@@ -8,6 +8,7 @@ claim more than was simulated.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import Enum, IntEnum, auto
 from typing import TYPE_CHECKING, Final
 
@@ -18,10 +19,10 @@ from kschedctl.diagnosis.causes.steps.candidate import pod_patches
 from kschedctl.diagnosis.causes.steps.candidate_fix import Verification, joined_instructions
 from kschedctl.diagnosis.causes.steps.description import highest_risk
 from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, fix_key
-from kschedctl.diagnosis.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Risk, Trait
+from kschedctl.diagnosis.causes.steps.kinds import Drawback, FixKind, FixScope, Harm, Proof, Risk, Trait
 from kschedctl.diagnosis.causes.steps.step import Steps, changes_of
 from kschedctl.objects.reporting.loss import LossKind
-from kschedctl.objects.reporting.wording import Wording
+from kschedctl.whatif.trial_record import TrialRecord
 
 if TYPE_CHECKING:
     from kschedctl.diagnosis.advice.definitions import Definitions
@@ -72,16 +73,15 @@ class Fix(Struct, frozen=True):
 
     Attributes:
         steps: The steps, in the order in which to make them.
-        cost: The relative effort, which ranks the fixes for one workload.
+        cost: The relative effort, which ranks fixes with the same drawbacks.
         verification: Where the pod goes, in a fix for one workload.
+        drawbacks: What counts against it. A later test that lowers its proof leaves them as they are.
         trial_risk: The risk that simulations have shown, such as an evicted pod that stays pending.
         bearing: Whether it repairs the cause.
         reach: How much passes with the fix.
         depends_on_order: Whether the fix works only in some orders of events.
         doubt: Why the answer with the fix is uncertain, if it depends on what is under way in the cluster.
-        obstacle: Why the fix has failed its test, if it has.
-        helps: The workloads that are blocked without the fix, and not with it.
-        remaining: The workloads that still lack pods.
+        record: The causes that it clears, and those that remain.
         scope: What the fix was sought for.
         scenario: The only scenario of a gate in which the fix was tested.
         definitions: Where the changed objects are defined. The search sets this before it returns a fix.
@@ -93,14 +93,13 @@ class Fix(Struct, frozen=True):
     steps: Steps
     cost: float = 0
     verification: Verification = Verification("", ())
+    drawbacks: Sequence[Drawback] = ()
     trial_risk: Risk = Risk.SAFE
     bearing: Bearing = Bearing.ROOM
     reach: FixReach = FixReach.ONE_POD
     depends_on_order: bool = False
     doubt: str = ""
-    obstacle: Wording | None = None
-    helps: frozenset[WorkloadKey] = frozenset()
-    remaining: frozenset[WorkloadKey] = frozenset()
+    record: TrialRecord = TrialRecord()
     scope: FixScope = "question"
     scenario: str | None = None
     definitions: Definitions | None = None
@@ -112,6 +111,11 @@ class Fix(Struct, frozen=True):
     def text(self) -> str:
         """The steps as one instruction."""
         return joined_instructions([step.text for step in self.steps])
+
+    @property
+    def helps(self) -> frozenset[WorkloadKey]:
+        """The workloads that are blocked without the fix, and not with it."""
+        return self.record.helped
 
     @property
     def kinds(self) -> list[FixKind]:

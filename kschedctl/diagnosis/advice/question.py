@@ -39,11 +39,10 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.reporting.mismatch import Mismatch
 from kschedctl.objects.reporting.proposal import Proposal
-from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.well_known import ZONE
 from kschedctl.simulation.pods.tracked_pod import TrackedPod, pod_count
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.simulation.volumes.attachments import waiting_for_volumes
 from kschedctl.sources.operators.custom_workloads import PodTemplates
 from kschedctl.whatif.changes.autoscaler_changes import with_autoscaler_changes
@@ -57,6 +56,7 @@ from kschedctl.whatif.scenarios.baseline import blocking_reasons
 from kschedctl.whatif.scenarios.headroom import missing_capacity
 from kschedctl.whatif.scenarios.values import PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.whatif.trial_record import TrialCause, causes_of_pods
 
 
 class PodToFix(Struct, frozen=True):
@@ -146,8 +146,8 @@ class FixOutcome(Struct, frozen=True):
     """Whether the command finds a failure in some orders of events only."""
     doubt: str = ""
     """Why the answer is uncertain, as a clause, if it depends on what is under way in the cluster."""
-    obstacle: Wording | None = None
-    """Why the changes fail, if a report should say so. Its reason is empty if they have no effect at all."""
+    causes: frozenset[TrialCause] = frozenset()
+    """The causes that the command has diagnosed, if a report should say how the changes fail."""
     further_problem: Callable[[SimulationResult], str] | None = None
     """Says what else fails the main simulation in another order of events, if the command asks for more than pods."""
     is_untested: bool = False
@@ -322,15 +322,28 @@ class Failures(Struct, frozen=True, dict=True):
     @cached_property
     def blocked(self) -> frozenset[WorkloadKey]:
         """The workloads that lack pods, or whose rollout or eviction does not finish."""
-        keys = {pod.workload for pod in self.pods}
+        return frozenset(pod.workload for pod in self.pods).union(self._other_causes)
+
+    @property
+    def causes(self) -> frozenset[TrialCause]:
+        """What blocks those workloads. A rollout that lacks pods is stuck only because of them."""
+        with_pods = {pod.workload for pod in self.pods}
+        return causes_of_pods(self.pods).union(
+            cause for key, cause in self._other_causes.items() if key not in with_pods or cause.revision != "new"
+        )
+
+    @cached_property
+    def _other_causes(self) -> dict[WorkloadKey, TrialCause]:
+        causes: list[TrialCause] = []
         for _, result in self.failing:
-            keys.update(rollout.workload for rollout in result.stuck_rollouts)
+            causes += (TrialCause(each.workload, "new", BlockCode.ROLLOUT_STUCK) for each in result.stuck_rollouts)
             if isinstance(result, DrainSimulation):
-                keys.update(pod.workload for pod in result.pdb_blocked_pods)
-                keys.update(pod.workload for pod in result.returning_pods)
+                causes += (TrialCause(pod.workload, "deployed", "returns-to-node") for pod in result.returning_pods)
+                for pod in result.pdb_blocked_pods:
+                    causes.append(TrialCause(pod.workload, "deployed", BlockCode.DISRUPTION_BUDGET))
             if isinstance(result, GrowthTrial):
-                keys.update(result.unscaled)
-        return frozenset(keys)
+                causes += (TrialCause(key, "deployed", reason.code) for key, reason in result.unscaled.items())
+        return {cause.workload: cause for cause in causes if cause.workload}
 
     @cached_property
     def closed_nodes(self) -> set[str]:

@@ -126,11 +126,9 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         mismatches: The comparisons that failed, the likeliest fault first.
         revised_hint: The advice that replaces the hint, if a trial has refuted one of its parts.
         hint_names_candidates: Whether the hint asks for the same changes as the candidates, and so fails with them.
-        hint_stops_pods: Whether the hint stops running pods, so that a safe fix is better.
     """
 
     hint_names_candidates: ClassVar[bool] = False
-    hint_stops_pods: ClassVar[bool] = False
 
     code: str
     owner: NamedObject | None = None

@@ -129,7 +129,9 @@ def _with_tested_claims(
 
     def limited(fix: Fix) -> Fix:
         served = [index for index, own in fixes_by_group.items() if any(each.key == fix.key for each in own)]
-        fix = replace(fix, helps=fix.helps & {risk.workload for index in served for risk in open_groups[index]})
+        workloads = {risk.workload for index in served for risk in open_groups[index]}
+        tested = frozenset(cause for cause in fix.record.sought_for if cause.workload in workloads)
+        fix = replace(fix, record=fix.record._replace(sought_for=tested))
         return limited_by(fix, STILL_FAILS) if report.failing or len(served) < len(open_groups) else fix
 
     return {index: list(map(limited, fixes)) for index, fixes in fixes_by_group.items()}

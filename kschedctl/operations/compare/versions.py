@@ -14,7 +14,6 @@ from kschedctl.operations.explain.single_pod import explain_request
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest, requests_for_pending_pods
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.simulate.api import SimulationQuestion, simulate_with_report
-from kschedctl.operations.simulate.rollout_notes import with_spread_advice
 from kschedctl.reports.versions.api_changes import api_changes
 from kschedctl.reports.versions.build import compare_explanations, compare_simulations
 from kschedctl.reports.versions.model import ApiChange, ExplanationVersions, SimulationVersions
@@ -77,7 +76,7 @@ def simulate_in_versions(
         cluster = question.with_default_autoscaling(cluster)
         manifest_set = PreparedSimulation.read(cluster, question, BytesIO(stdin), observer).release
         run = simulate_with_report(cluster, question, manifest_set, observer, BytesIO(stdin))
-        version_reports.append(with_spread_advice(run.report, run.spreads.search()))
+        version_reports.append(run.report)
     api_differences = api_changes(manifest_set.objects, [cluster.scheduler.gates for cluster in clusters])
     return compare_simulations(version_reports[0], version_reports[1], api_differences)
 

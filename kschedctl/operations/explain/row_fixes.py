@@ -33,7 +33,7 @@ def fixes_for_workloads(
         fixes = fixes_for_selection(own, None) if own else []
     for report in stuck.reports if stuck else ():
         if any(entry.workload in workloads for entry in report.blocked_workloads):
-            fixes += report.fixes
+            fixes = joined_fixes(fixes, report.fixes)
     if stuck and len(workloads) > 1 and not (fixes and _helps_all(fixes[0], workloads)):
         fixes = joined_fixes(_fixes_with_refused(workloads, own, stuck), map(_for_row, fixes))
     return list(map(_for_row, fixes))

@@ -52,7 +52,7 @@ class ShortfallSearch:
         keys = tuple(dict.fromkeys(rivals))
         if keys not in self._fixes_by_rivals:
             self._fixes_by_rivals[keys] = fixes_for_all(self._cluster, (), keys) if self._may_search("refusal") else []
-        return _reports([fix for fix in self._fixes_by_rivals[keys] if workload not in fix.remaining])
+        return _reports([fix for fix in self._fixes_by_rivals[keys] if workload not in fix.record.blocked])
 
     def may_test_dead_node(self) -> bool:
         """Count a search for a pod on a dead node, and return whether it may run."""

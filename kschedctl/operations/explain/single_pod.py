@@ -11,6 +11,7 @@ from kschedctl.diagnosis.advice.best_effort import best_effort, fix_errors
 from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS, FULL_LIMITS, SearchLimits
 from kschedctl.diagnosis.causes.base import BlockCause
 from kschedctl.diagnosis.causes.steps.costs import COSTS
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer, announce_search
 from kschedctl.operations.explain.node_details import fixes_by_node
@@ -171,7 +172,7 @@ class PodSearch(Struct, frozen=True):
         if (is_refused or first.evaluated_outcome == "Invalid") and not fixes:
             fixes = pod_questions.fixes_for_refused_pod(request, first)
         elif is_rejected and first.blocked_workloads and (root := first.blocked_workloads[0].root):
-            fixes = [*pod_questions.fixes_at_root(request, root), *fixes]
+            fixes = joined_fixes(pod_questions.fixes_at_root(request, root), fixes)
         if self.together and not request.is_from_cluster:
             fixes = pod_questions.beside_others(fixes, self.together)
         return list(map(fix_report, fixes))

@@ -36,19 +36,20 @@ def with_gate_fixes(results: GateRuns, question: GateQuestion, observer: Observe
     runs = [
         _with_tested_advice(run, scenario, question) for run, scenario in zip(results.runs, scenarios, strict=True)
     ]
-    fixes = [fix for run in runs for fix in in_scenario(run.fixes.found, run.scenario.name)]
+    by_scenario = [in_scenario(run.fixes.found, run.scenario.name) for run in runs]
+    fixes = joined_fixes(*by_scenario)
     if fixes and len(runs) > 1:
         observer.progress("Verifying the fix with all scenarios", 0, None)
-        fixes = _for_all_scenarios(fixes, runs, question)
+        fixes = joined_fixes(_for_all_scenarios([own[0] for own in by_scenario if own], runs, question), fixes)
         if sum(not run.passed for run in runs) > 1:  # A fix for one of them was not tried in the others.
             fixes = [limited_by(fix, STILL_FAILS) if fix.scenario else fix for fix in fixes]
     return GateRuns(runs, fix_reports(fixes))
 
 
 def _tested_doubt(results: GateRuns, question: GateQuestion) -> AdviceResults:
-    """Test the advice for the doubt in the headline. All scenarios must still pass with it."""
+    """Test the advice for the doubt in the headline, and for notes. All scenarios must still pass with it."""
     doubt = next(iter(ranked_doubts(results.caveats)), None)
-    prepared = next((run.facts.prepared for run in results.runs if run.facts and doubt in run.caveats), None)
+    prepared = next((run.facts.prepared for run in results.runs if run.facts and doubt in (None, *run.caveats)), None)
     if prepared is None:
         return AdviceResults()
 
@@ -103,15 +104,14 @@ def _with_advice(run: ScenarioRun, results: AdviceResults) -> ScenarioRun:
     return replace(run, fixes=replace(run.fixes, advice=results)) if results.results else run
 
 
-def _for_all_scenarios(fixes: Sequence[Fix], runs: Sequence[ScenarioRun], question: GateQuestion) -> list[Fix]:
-    """Put first what the whole gate passes with: one scenario's first fix, or else those of all scenarios together."""
-    firsts = list({fix.scenario: fix for fix in reversed(fixes)}.values())[::-1]
+def _for_all_scenarios(firsts: Sequence[Fix], runs: Sequence[ScenarioRun], question: GateQuestion) -> list[Fix]:
+    """Return what the whole gate passes with: one scenario's first fix, or else those of all scenarios together."""
     is_promising = all(fix.is_complete for fix in firsts)
 
     def ask(changes: Sequence[Change]) -> FixOutcome:
         return _outcome_of_gate(changes, runs, question) if is_promising else STILL_FAILS
 
-    return joined_fixes(filter(None, [fix_for_all_parts(firsts, ask)]), fixes)
+    return list(filter(None, [fix_for_all_parts(firsts, ask)]))
 
 
 def _outcome_of_gate(changes: Sequence[Change], runs: Sequence[ScenarioRun], question: GateQuestion) -> FixOutcome:

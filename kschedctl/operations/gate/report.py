@@ -5,7 +5,6 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.operations.gate.runs import GateRuns, ScenarioRun
-from kschedctl.operations.simulate.rollout_notes import with_spread_advice
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.gate.build import (
     gate_report,
@@ -35,7 +34,7 @@ def _scenario_result(run: ScenarioRun) -> ScenarioResult:
         return scenario_error_result(run.scenario, run.error)
     fixes = run.fixes
     details = run.details
-    simulation = with_spread_advice(facts.verdict.simulation, details.spread_advice)
+    simulation = facts.verdict.simulation
     simulation = replace(
         simulation,
         cluster=replace(simulation.cluster, caveats=run.caveats),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -127,13 +127,12 @@ class ScenarioFixes(Struct, frozen=True):
 class ScenarioDetails(Struct, frozen=True):
     """What no verdict and no fix rests on, so that a trial does without it.
 
-    `spread_advice` is the result of `RolloutSpreads.search`. See `ScenarioResult` for the other fields.
+    See `ScenarioResult` for the fields.
     """
 
     impact: ChangeImpact | None = None
     repository_sources: Sequence[RepositorySource] = ()
     passes_with_autoscaling: bool | None = None
-    spread_advice: Mapping[str, str] = {}
 
     def in_repository(self, place: SourcePlace) -> SourcePlace:
         """Return the line to edit for a location in the manifests."""

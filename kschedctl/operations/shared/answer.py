@@ -12,7 +12,7 @@ Only a failure needs the modules that diagnose and fix it, so they are imported 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.diagnosis.advice.best_effort import candidate_errors, fix_errors
 from kschedctl.diagnosis.advice.search_budget import current_budget
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.diagnosis.findings.subjects import RepeatedQuestion
 from kschedctl.observer import SILENT, Observer, announce_search
 from kschedctl.operations.shared.budget import budget_for
@@ -146,7 +147,6 @@ class FoundFixes(Struct, frozen=True):
         notes: The changes that `--since` blames, and whether the search was cut.
         advice: The results of testing the advice of causes and findings.
         scale_down: The nodes that an autoscaler may remove, with the tested changes for those that it keeps.
-        spread_advice: The tested advice for the notes on rollouts that end unevenly spread.
     """
 
     fixes: Sequence[FixReport] = ()
@@ -155,7 +155,6 @@ class FoundFixes(Struct, frozen=True):
     notes: Sequence[Caveat] = ()
     advice: AdviceResults | None = None
     scale_down: Sequence[ScaleDownReport] = ()
-    spread_advice: Mapping[str, str] = {}
 
 
 class DiagnosedQuestion(Generic[ReportT]):
@@ -184,7 +183,8 @@ class DiagnosedQuestion(Generic[ReportT]):
             self._list_blocked_workloads()
 
     @cached_property
-    def _result(self) -> SimulationResult:
+    def result(self) -> SimulationResult:
+        """The inspected result of the main simulation."""
         if self._question.result is not None:
             return self._question.result
         return diagnosed_simulation(self._prepared, self._question.spec)
@@ -208,7 +208,7 @@ class DiagnosedQuestion(Generic[ReportT]):
         if question.repeat_losses is not None and repeated.comparison is None and not repeated.cuts:
             repeated = question.repeat_losses()
             if repeated.comparison is not None:
-                origin = self._result
+                origin = self.result
                 open_order = OpenOrder(
                     repeated.comparison, origin.base_session, origin.session.scheduler.options, origin.spec
                 )
@@ -216,13 +216,13 @@ class DiagnosedQuestion(Generic[ReportT]):
 
     def _preview_autoscalers(self) -> None:
         run_inspected = self._question.run_inspected
-        if run_inspected is None or not (self._result.pending and self._result.session.has_autoscaler):
+        if run_inspected is None or not (self.result.pending and self.result.session.has_autoscaler):
             return
         from kschedctl.operations.shared.diagnosis.autoscaler_preview import with_autoscaler_preview
 
         report: Any = self.report  # it lists the pending pods
         self.report, self.scale_up = with_autoscaler_preview(
-            report, self._result, self._prepared.cluster, run_inspected
+            report, self.result, self._prepared.cluster, run_inspected
         )
 
     def _list_blocked_workloads(self) -> None:
@@ -230,8 +230,8 @@ class DiagnosedQuestion(Generic[ReportT]):
 
         question = self._question
         prepared = self._prepared
-        found = list(question.find_blocked() if question.find_blocked else blocked.blocked_in(self._result))
-        cluster = blocked.blocked_cluster(prepared.cluster, question.final_session or self._result, prepared.release)
+        found = list(question.find_blocked() if question.find_blocked else blocked.blocked_in(self.result))
+        cluster = blocked.blocked_cluster(prepared.cluster, question.final_session or self.result, prepared.release)
         self.report = blocked.with_blocked(self.report, cluster, found)
 
     @property
@@ -253,7 +253,7 @@ class DiagnosedQuestion(Generic[ReportT]):
         fixes = report.fixes
         for_orders = search_order_fixes([self._open_order], self._prepared.cluster) if self._open_order else []
         if for_orders and self._question.is_answered_by_main:
-            fixes = order_fix_reports(for_orders[0].fix, self._result, self._prepared.release, report.verdict)
+            fixes = order_fix_reports(for_orders[0].fix, self.result, self._prepared.release, report.verdict)
         return FoundFixes(fixes, for_orders=for_orders)
 
     def search(self) -> FoundFixes:
@@ -285,10 +285,10 @@ class DiagnosedQuestion(Generic[ReportT]):
                 if question.is_answered_by_main or question.ask_again is None:
                     advice = self._advice(prepared)
                     found = replace(found, for_workloads=advice.for_workloads(report, self.scale_up))
-                    fixes = [*advice.fixes, *advice.for_loss_alone()]
+                    fixes = joined_fixes(advice.fixes, advice.for_loss_alone())
                     if not question.later_trials:
                         blocked = report.blocked_workloads
-                        fixes = with_recent_first(fixes, blocked, prepared, question.main, self._result)
+                        fixes = with_recent_first(fixes, blocked, prepared, question.main, self.result)
                 else:
                     fixes = self._fixes_asked_again(prepared, question.ask_again)
                 found = replace(found, fixes=list(map(fix_report, fixes)) or found.fixes)
@@ -320,7 +320,6 @@ class DiagnosedQuestion(Generic[ReportT]):
         shows_advice = self.report.verdict == "no" or self._question.is_answered_by_main
         if not (ask_again and shows_advice and self.report.has_proposals):
             return found
-        from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
         from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials
         from kschedctl.reports.fixes.build import fix_report
 
@@ -350,7 +349,7 @@ class DiagnosedQuestion(Generic[ReportT]):
 
         question = self._question
         return Advice(
-            prepared, prepared.scheduling, self._result, question.main, later_trials=question.later_trials, ask=ask
+            prepared, prepared.scheduling, self.result, question.main, later_trials=question.later_trials, ask=ask
         )
 
     def _fixes_asked_again(

@@ -99,7 +99,7 @@ class FixLabels(Struct, frozen=True):
     Attributes:
         doubts: The doubt about each fix that has one.
         larger: A fix that does what the doubtful first one does, in all states.
-        outranked: The key of that doubtful fix.
+        outranked: The key of that doubtful fix, whose rank it shares.
         omitted: The alternatives that the budget has left without a label, and that are not offered.
         untested: The other such fixes, which are offered as untested.
     """
@@ -187,6 +187,7 @@ def _labeled(found: FoundT, decision: Decision[FixableT], decide_with: DecideWit
     larger_trial = _trial_of(larger, decide_with)
     if larger_trial.is_untested or larger_trial.doubt or larger_trial.severity > first_trial.severity:
         return only_doubts
+    larger = replace(larger, drawbacks=first.drawbacks, cost=first.cost)
     return LabeledFixes(found, FixLabels(doubts, larger, first.key, omitted, untested), in_harder_state)
 
 

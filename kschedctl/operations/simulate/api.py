@@ -12,7 +12,7 @@ The result is a `kschedctl.reports.simulate.model.Simulation`, the model that `-
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import BinaryIO
 
@@ -28,16 +28,15 @@ from kschedctl.diagnosis.findings.subjects import RepeatedQuestion
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.shared.answer import DiagnosedQuestion, FoundFixes, SimulatedQuestion, answer
+from kschedctl.operations.shared.answer import DiagnosedQuestion, SimulatedQuestion, answer
 from kschedctl.operations.shared.at_rest import running_plan
 from kschedctl.operations.shared.inputs import background
 from kschedctl.operations.shared.inputs.inspectors import inspector
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation, head_of
-from kschedctl.operations.shared.labeled_fixes import NO_LABELS, FixLabels
 from kschedctl.operations.shared.open_question import OpenQuestion
 from kschedctl.operations.shared.orders import repeat_question
-from kschedctl.operations.simulate.rollout_notes import RolloutSpreads, together_caveats, with_spread_advice
+from kschedctl.operations.simulate.rollout_notes import cross_revision_notes, spread_caveats
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.build import simulation_report
@@ -46,6 +45,7 @@ from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.scheduler.arrivals import load_arrivals
 from kschedctl.simulation.scheduler.replay import ReplaySettings
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.rollout_spread import spreads_after_rollout
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
@@ -134,11 +134,10 @@ def simulate(
 
 
 class SimulationRun(Struct, frozen=True):
-    """A simulation's raw result, its report, its spread, and what the autoscalers do about its pending pods."""
+    """A simulation's raw result, its report, and what the autoscalers do about its pending pods."""
 
     result: SimulationResult
     report: Simulation
-    spreads: RolloutSpreads
     scale_up: ScaleUpOutcome | None = None
 
 
@@ -153,7 +152,7 @@ def simulate_with_report(
     prepared = PreparedSimulation(cluster, question, manifest_set)
     diagnosis = _diagnose(prepared, question, observer, stdin, will_drain=False, repeats=True)
     report = diagnosis.final_report(diagnosis.search_for_orders())
-    return SimulationRun(diagnosis.spreads.result, report, diagnosis.spreads, diagnosis.scale_up)
+    return SimulationRun(diagnosis.result, report, diagnosis.scale_up)
 
 
 def simulate_once(
@@ -165,27 +164,7 @@ def simulate_once(
     """
     prepared = PreparedSimulation(cluster, question, manifest_set)
     diagnosis = _diagnose(prepared, question, SILENT, None, will_drain=will_drain, repeats=False)
-    return SimulationRun(diagnosis.spreads.result, diagnosis.report, diagnosis.spreads, diagnosis.scale_up)
-
-
-class _DiagnosedSimulation(DiagnosedQuestion[Simulation]):
-    """A simulation in one state. Its search also tests what evens out its rollouts."""
-
-    def __init__(
-        self,
-        prepared: PreparedSimulation,
-        simulated: SimulatedQuestion,
-        build_report: Callable[[RepeatedQuestion], Simulation],
-        spreads: RolloutSpreads,
-    ) -> None:
-        super().__init__(prepared, simulated, build_report)
-        self.spreads = spreads
-
-    def _search_fixes(self, prepared: PreparedSimulation, found: FoundFixes) -> FoundFixes:
-        return super()._search_fixes(prepared, replace(found, spread_advice=self.spreads.search()))
-
-    def final_report(self, found: FoundFixes, labels: FixLabels = NO_LABELS) -> Simulation:
-        return with_spread_advice(super().final_report(found, labels), found.spread_advice)
+    return SimulationRun(diagnosis.result, diagnosis.report, diagnosis.scale_up)
 
 
 def _diagnose(
@@ -196,7 +175,7 @@ def _diagnose(
     *,
     will_drain: bool,
     repeats: bool,
-) -> _DiagnosedSimulation:
+) -> DiagnosedQuestion[Simulation]:
     cluster = prepared.cluster
     options = prepared.scheduling
     spec = simulation_spec(question, prepared.release, stdin)
@@ -210,7 +189,6 @@ def _diagnose(
         spec = replace(spec, is_about_present=True, resumed=unfinished_workloads(cluster.records, cluster.session))
     result = with_resumed_rollouts(run, spec)
     spec = replace(spec, changes=result.spec.changes)
-    spreads = RolloutSpreads(cluster, options, spec, result)
     if repeats and not result.succeeds:
         observer.progress("Searching for causes", 0, None)
 
@@ -231,12 +209,10 @@ def _diagnose(
             report = replace(report, cluster=with_caveats(report.cluster, *_timing_notes(prepared, spec)))
         if not (result.rollouts or spec.manifests):
             return report
-        uneven_notes = spreads.uneven_notes()
-        background_notes = spreads.background_notes()
-        notes = [*report.notes, *uneven_notes, *background_notes]
-        summary = with_caveats(report.cluster, *together_caveats(cluster, options, spec, result))
-        kinds = report.note_kinds | dict.fromkeys(uneven_notes, "uneven-spread")
-        return replace(report, cluster=summary, notes=notes, note_kinds=kinds, background_notes=background_notes)
+        spreads = spreads_after_rollout(result.session, result.tasks, result.rollouts)
+        notes = list(cross_revision_notes(result, spreads))
+        summary = with_caveats(report.cluster, *spread_caveats(cluster, result, spreads))
+        return replace(report, cluster=summary, notes=[*report.notes, *notes], background_notes=notes)
 
     def ask_again(changed: PreparedSimulation) -> Simulation:
         return simulate_with_report(changed.cluster, question.with_changes_of(changed), changed.release).report
@@ -252,7 +228,7 @@ def _diagnose(
         is_answered_by_main=True,
         wants_fixes=None if result.succeeds else True,
     )
-    diagnosis = _DiagnosedSimulation(prepared, simulated, build_report, spreads)
+    diagnosis = DiagnosedQuestion(prepared, simulated, build_report)
     if question.detail and diagnosis.report.verdict == "no":
         diagnosis.report = _with_blocked_details(diagnosis.report)
     return diagnosis

@@ -1,135 +1,90 @@
-"""Notes on unevenly spread rollouts, with fixes that are verified by another simulation."""
+"""Notes on rollouts that end unevenly spread. Their advice is given only once a trial has shown that it helps."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from functools import cached_property
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
-from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL
-from kschedctl.diagnosis.findings.checks.placement import REPLICAS_END_TOGETHER
+from kschedctl.diagnosis.findings.checks.placement import REPLICAS_END_TOGETHER, UNEVEN_SPREAD
+from kschedctl.objects.apps import Deployment
+from kschedctl.objects.patches.json_patch import add_op
+from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.summaries import caveat_of
+from kschedctl.simulation.controllers.deployment import resolve_fenceposts
 from kschedctl.whatif.pod_distribution import bound_pods
-from kschedctl.whatif.rollout_spread import (
-    SpreadAfterRollout,
-    can_count_per_revision,
-    newly_together,
-    spreads_after_rollout,
-    violated_spreads,
-)
-from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.whatif.rollout_spread import SpreadAfterRollout, can_count_per_revision, newly_together
+from kschedctl.whatif.simulate import SimulationResult
 
 _MAX_PODS_TO_RESIMULATE: Final = 500
-"""A larger release is not simulated again to verify a fix for a few of its workloads."""
+"""A larger release is not simulated again to test the advice of a note."""
 
 
-class RolloutSpreads(Struct, frozen=True, dict=True):
-    """How the rollouts of a simulation leave their pods spread."""
-
-    cluster: Cluster
-    options: SchedulingOptions
-    spec: SimulationSpec
-    result: SimulationResult
-
-    @cached_property
-    def _spreads(self) -> Sequence[SpreadAfterRollout]:
-        result = self.result
-        if not (result.rollouts or self.spec.manifests):
-            return ()
-        return spreads_after_rollout(result.session, result.tasks, result.rollouts)
-
-    def uneven_notes(self) -> list[str]:
-        """Describe the rollouts that end unevenly spread."""
-        return [_uneven_note(spread) for spread in self._spreads if spread.is_violated]
-
-    def background_notes(self) -> list[str]:
-        """Describe the rollouts that could."""
-        return list(_cross_revision_notes(self.result, self._spreads))
-
-    def search(self) -> dict[str, str]:
-        """Return the tested advice for each of `uneven_notes` that has any."""
-        violated = [spread for spread in self._spreads if spread.is_violated]
-        if not (violated and self.cluster.options.fixes):
-            return {}
-        from kschedctl.operations.simulate.spread_fixes import spreading_steps  # few rollouts end that way
-
-        is_follow_up = len(self.result.tasks) > _MAX_PODS_TO_RESIMULATE and self.spec.replay is None
-        steps = spreading_steps(
-            self.cluster, self.options, self.spec, self.result, _skewed_workloads, is_follow_up=is_follow_up
-        )
-        proof = "verified as a follow-up rollout" if is_follow_up else "verified"
-        return {
-            _uneven_note(spread): f"{steps[spread.workload].text} ({proof})"
-            for spread in violated
-            if spread.workload in steps
-        }
-
-
-def with_spread_advice(report: Simulation, advice_by_note: Mapping[str, str]) -> Simulation:
-    """Return the report with the results of `RolloutSpreads.search`."""
-    if not advice_by_note:
-        return report
-    advised = {note: f"{note}. {advice}" for note, advice in advice_by_note.items()}
-    return replace(
-        report,
-        notes=[advised.get(note, note) for note in report.notes],
-        note_kinds={advised.get(note, note): kind for note, kind in report.note_kinds.items()},
-    )
-
-
-def together_caveats(
-    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, result: SimulationResult
+def spread_caveats(
+    cluster: Cluster, result: SimulationResult, spreads: Sequence[SpreadAfterRollout]
 ) -> Iterator[Caveat]:
-    """Yield a note for each install or update that leaves all replicas together, unless they already were."""
-    if not (together := newly_together(result)):
-        return
-    from kschedctl.diagnosis.causes.placement.wording import located_in  # few rollouts end that way
-
-    steps = {}
-    if cluster.options.fixes and result.rollouts and len(result.tasks) <= _MAX_PODS_TO_RESIMULATE:
-        from kschedctl.operations.simulate.spread_fixes import spreading_steps
-
-        steps = spreading_steps(cluster, options, spec, result, newly_together)
-    places = spec.release.workload_locations if spec.release else {}
+    """Yield a note for each workload that newly has all replicas together, and for each violated constraint."""
+    together = newly_together(result)
+    places = result.spec.release.workload_locations if result.spec.release else {}
     for key, distribution in together.items():
+        from kschedctl.diagnosis.causes.placement.wording import located_in  # few rollouts end that way
+
         count = distribution.counts[distribution.fullest]
         place = located_in(distribution.topology_key, distribution.fullest)
         message = f"the rollout leaves {'both' if count == 2 else f'all {count:,}'} pods of {key.full_name} {place}"
         evidence = ["They run apart now."] if len(bound_pods(result.api_state.loaded, key)) > 1 else []
-        step = ""
-        if key in steps:
-            message += ", because its spread constraint also counts the old pods"
-            step = f"{steps[key].text}. With it, the simulated pods end apart"
+        if proposals := list(_proposals(result, key)):
+            evidence.append("Its spread constraint also counts the old pods.")
         finding = REPLICAS_END_TOGETHER.finding(
-            message, [key], place=places.get(key), evidence=evidence, next_step=step
+            message, [key], place=places.get(key), evidence=evidence, proposals=proposals
         )
         caveat = caveat_of(finding, cluster.allowed_caveats)
         # The headline is for a workload that has asked to be spread.
         yield caveat if distribution.rule else replace(caveat, summary="")
+    for spread in (spread for spread in spreads if spread.is_violated):
+        key = spread.workload
+        message = (
+            f"{key.full_name} ends unevenly spread over {spread.topology_key}: "
+            f"{', '.join(map(str, spread.domain_counts))} pods (skew {spread.skew}, maxSkew {spread.max_skew}), "
+            "because old pods were counted during the rollout"
+        )
+        proposals = [] if key in together else list(_proposals(result, key))
+        finding = UNEVEN_SPREAD.finding(message, [key], place=places.get(key), proposals=proposals)
+        yield caveat_of(finding, cluster.allowed_caveats)
 
 
-def _uneven_note(spread: SpreadAfterRollout) -> str:
-    return (
-        f"{spread.workload} ends unevenly spread over {spread.topology_key}: "
-        f"{', '.join(map(str, spread.domain_counts))} pods (skew {spread.skew}, maxSkew {spread.max_skew}), "
-        "because old pods were counted during the rollout"
-    )
+def _proposals(result: SimulationResult, key: WorkloadKey) -> Iterator[Proposal]:
+    """Yield the edits that may even out a rollout. None changes which running pods a constraint counts."""
+    from kschedctl.diagnosis.causes.changes.rollouts import without_surge  # few rollouts need it
+    from kschedctl.diagnosis.causes.steps.edits import Reference
+
+    deployment = result.api_state.ownership.workload(key)
+    is_updated = key in map(workload_key, result.spec.manifests) and key in (each.workload for each in result.rollouts)
+    if not (isinstance(deployment, Deployment) and is_updated) or len(result.tasks) > _MAX_PODS_TO_RESIMULATE:
+        return
+    constraints = deployment.spec.template.spec.topology_spread_constraints
+    path = ("spec", "template", "spec", "topologySpreadConstraints")
+    operations = [
+        add_op([*constraint.match_label_keys, HASH_LABEL], *path, index, "matchLabelKeys")
+        for index, constraint in enumerate(constraints)
+        if can_count_per_revision(result.api_state, key, constraint)
+    ]
+    if operations:
+        text = f"Set matchLabelKeys: [{HASH_LABEL}] on the constraint"
+        yield Proposal.testing(text, patches=[ProposedPatch.of(key, *operations)])
+    replicas = replica_count(deployment) or 0
+    if constraints and resolve_fenceposts(deployment, replicas)[0]:
+        price = "an outage" if replicas == 1 else "one replica"
+        text = f"At the cost of {price} during each rollout, set maxSurge: 0 and maxUnavailable: 1"
+        yield Proposal.testing(text, patches=[ProposedPatch.of(key, *without_surge(Reference(*key)).operations)])
 
 
-def _skewed_workloads(result: SimulationResult) -> list[WorkloadKey]:
-    spreads = violated_spreads(result.session, result.tasks, result.rollouts)
-    return list(dict.fromkeys(spread.workload for spread in spreads))
-
-
-def _cross_revision_notes(result: SimulationResult, spreads: Sequence[SpreadAfterRollout]) -> Iterator[str]:
+def cross_revision_notes(result: SimulationResult, spreads: Sequence[SpreadAfterRollout]) -> Iterator[str]:
     """Warn about constraints that this rollout satisfies only because of its deletion order."""
     rolling_workloads = {rollout.workload for rollout in result.rollouts if rollout.steps > 1}
     for spread in spreads:

@@ -113,7 +113,6 @@ def _cause_in_words(cause: BlockCause, workload: WorkloadKey, origins: Sequence[
         commands=cause.advice_commands(),
         proposals=list(cause.advice_proposals(workload)),
         alternative=cause.alternative(),
-        next_step_stops_pods=cause.hint_stops_pods,
         stated_changes=cause.stated_changes(),
         next_step_first=cause.hint_comes_first,
     )

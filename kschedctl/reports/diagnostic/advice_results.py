@@ -1,4 +1,4 @@
-"""Put the results of testing a report's advice into that report: add what has passed, and reword what has not."""
+"""Word the records of the trials of a report's advice: mark what has passed, and say how the rest has failed."""
 
 from __future__ import annotations
 
@@ -10,51 +10,24 @@ from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.fix import Fix
 from kschedctl.objects.reporting.proposal import Proposal
-from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.text.phrases import as_sentence, join_sentences, lower_first
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot, ClusterSummary
+from kschedctl.whatif.trial_record import TrialRecord
 
 _Source = TypeVar("_Source", BlockedCause, Caveat)
 
 _SEE_SETTINGS: Final = "Run this again with -o wide, which lists the settings behind the cause"
 
 
-class AdviceResult(Struct, frozen=True):
-    """A `proposal`, the cause or finding that is its `source`, and the `fix` that its test has given."""
-
-    source: BlockedCause | Caveat
-    proposal: Proposal
-    fix: Fix
-
-    @property
-    def passes(self) -> bool:
-        """Whether the changes remove that problem without leading to another."""
-        return self.fix.removes_cause
-
-    @property
-    def obstacle(self) -> Wording | None:
-        """The other problem, with its own advice. Without one, changes that fail have had no effect."""
-        return self.fix.obstacle if self.fix.obstacle and self.fix.obstacle.reason else None
-
-    def concerns(self, source: BlockedCause | Caveat) -> bool:
-        """Return whether a cause or finding gives this advice. A cause may repeat the words of a finding."""
-        is_restated = isinstance(source, Caveat) and reason_of(source) == reason_of(self.source)
-        return is_restated or self.proposal in source.proposals
-
-
 class AdviceResults(Struct, frozen=True):
-    """The results for one question."""
+    """The tested proposals of one question, whether they have passed or not."""
 
-    results: Sequence[AdviceResult] = ()
+    results: Sequence[Fix] = ()
 
     @property
     def fixes(self) -> list[Fix]:
         """The proposals that have become fixes."""
-        return [result.fix for result in self.results if result.passes and not result.proposal.is_test_only]
-
-    def only_failures(self) -> AdviceResults:
-        """Return the results of the proposals that lead to another problem."""
-        return AdviceResults([result for result in self.results if result.obstacle])
+        return [fix for fix in self.results if fix.removes_cause and fix.proposal and not fix.proposal.is_test_only]
 
     def revised_summary(self, summary: ClusterSummary) -> ClusterSummary:
         """Return a report's cluster section with the revised advice."""
@@ -76,9 +49,8 @@ class AdviceResults(Struct, frozen=True):
     def revised(self, source: _Source) -> _Source:
         """Return a cause or a finding with the advice that the tests support."""
         # A workaround is cut from the advice first, since a failure of the rest adds to what is left.
-        for result in sorted(self.results, key=lambda result: not result.proposal.is_workaround):
-            if result.concerns(source):
-                source = _revised(source, result)
+        for fix in sorted(self.results, key=lambda fix: not fix.is_workaround):
+            source = _revised(source, fix)
         return source
 
 
@@ -87,20 +59,28 @@ def reason_of(source: BlockedCause | Caveat) -> str:
     return source.reason or (source.message if isinstance(source, Caveat) else source.text)
 
 
-def _revised(source: _Source, result: AdviceResult) -> _Source:
-    proposal = result.proposal
-    if result.passes and proposal.is_test_only:
+def _revised(source: _Source, fix: Fix) -> _Source:
+    proposal = fix.proposal
+    assert proposal is not None
+    # A cause may repeat the words of a finding.
+    reasons = {cause.wording.reason for cause in fix.record.sought_for if cause.wording}
+    if not (proposal in source.proposals or (isinstance(source, Caveat) and reason_of(source) in reasons)):
+        return source
+    if fix.removes_cause and proposal.is_test_only:
         is_as_tested = proposal.is_whole_advice and not source.failed_test
-        return replace(source, next_step_tested=True) if is_as_tested else source
+        next_step = source.next_step or proposal.instruction
+        return replace(source, next_step=next_step, next_step_tested=True) if is_as_tested else source
     if proposal.is_workaround:  # It is now either a fix, or known to fail.
         return replace(source, next_step=proposal.other_advice, alternative="")
-    if result.passes:
+    if fix.removes_cause:
         return replace(source, alternative=source.alternative or proposal.other_advice)
-    return _after_failure(source, proposal, result.obstacle)
+    is_mere_note = isinstance(source, Caveat) and not (source.may_change_answer or source.next_step)
+    return source if is_mere_note else _after_failure(source, proposal, fix.record)
 
 
-def _after_failure(source: _Source, proposal: Proposal, obstacle: Wording | None) -> _Source:
+def _after_failure(source: _Source, proposal: Proposal, record: TrialRecord) -> _Source:
     """Say how a proposal has failed. Advise the other way if there is one, or else what the proposal needs first."""
+    obstacle = next((cause.wording for cause in record.uncovered), None)
     change = lower_first(proposal.instruction)
     commands: Sequence[str] = ()
     if obstacle is None:

@@ -65,11 +65,6 @@ class StatedCause(Struct, frozen=True):
         return bool(self.entries) and all(entry.stage == "schedule" and not entry.root for entry in self.entries)
 
     @property
-    def step_stops_pods(self) -> bool:
-        """Whether its advice stops running pods, so that a safe fix precedes it."""
-        return any(entry.cause.next_step_stops_pods for entry in self.entries)
-
-    @property
     def workloads(self) -> set[NamedObject]:
         """The blocked workloads, and the one that they wait for."""
         roots = {entry.root.workload for entry in self.entries if entry.root}

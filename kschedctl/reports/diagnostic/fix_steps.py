@@ -129,7 +129,10 @@ def proof_limits(fix: FixReport) -> Iterator[str]:
     if fix.doubt:
         yield f"The answer is then uncertain: {fix.doubt}."
     if fix.remaining and fix.scope != "workload":
-        yield f"That does not help {format_names(list(map(without_kind, fix.remaining)), 2)}."
+        if further := [without_kind(name) for name in fix.remaining if fix.trial.has_other_cause(name)]:
+            yield f"Another cause then blocks {format_names(further, 2)}."
+        if unhelped := [without_kind(name) for name in fix.remaining if not fix.trial.has_other_cause(name)]:
+            yield f"That does not help {format_names(unhelped, 2)}."
     elif fix.proof == "partial" and not (fix.remaining or fix.removes_cause):
         yield "That solves only a part of the problem."
     if fix.depends_on_order or fix.proof == "some-orders":

@@ -92,8 +92,6 @@ def follows_advice(fix: FixReport, cause: StatedCause) -> bool:
     """Return whether a cause's advice in words does more about it than a fix."""
     if fix.is_workaround or fix.destroys_data:
         return True
-    if cause.step_stops_pods and fix.risk == "safe":
-        return False
     if not cause.entries:  # Fixes are judged against the causes of blocked workloads, and this is none of those.
         return cause.step_comes_first and fix.kinds == ["new-node"]
     return (cause.step_comes_first and not fix.repairs_cause) or not _concerns_root(fix, cause)
@@ -179,11 +177,10 @@ def _advice_beside(fixes: Sequence[FixReport], cause: StatedCause) -> Advice | N
         return None
     first = fixes[0]
     is_tested = any(fix.follows_proposal for fix in fixes)
-    outlasts_fix = cause.step_outlasts_fix or cause.step_stops_pods
     has_price = first.losses or first.has_only(Trait.LOWERS_DEMANDS) or not first.repairs_cause
-    if cause.alternative and (is_tested or outlasts_fix or has_price):
+    if cause.alternative and (is_tested or cause.step_outlasts_fix or has_price):
         return Advice(cause.alternative)
-    return cause.statement.advice if outlasts_fix and not (is_tested or cause.proposals) else None
+    return cause.statement.advice if cause.step_outlasts_fix and not (is_tested or cause.proposals) else None
 
 
 def _located(step: NextStep, statement: Statement) -> NextStep:

@@ -8,7 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.reporting.loss import at_the_cost_of, loss_sentences
 from kschedctl.objects.text.phrases import nodes_phrase, plural
@@ -41,15 +41,11 @@ def drain_answer(report: Drain) -> Answer:
         entries = [entry if entry.cause.code == "returns-to-node" else without_step(entry) for entry in entries]
     fixes = report.fixes
     if not (fixes and fixes[0].is_complete):
-        fixes = [
-            *fixes,
-            *report.fixes_for_pdbs,
-            *(fix for group in report.pending for fix in group.fixes_for_workload),
-        ]
+        fixes = joined_fixes(fixes, report.fixes_for_pdbs, *(group.fixes_for_workload for group in report.pending))
     if report.passes_with and report.passes_with.leaves_pods_pending:
         # Whoever drains the only node expects its pods to wait, and needs no second node.
         fixes = [fix for fix in fixes if FixKind.NEW_NODE not in fix.kinds]
-    answer = replace(Answer.of(report, distinct_fixes(fixes)), blocked=entries)
+    answer = replace(Answer.of(report, fixes), blocked=entries)
     return _without_untested_advice(answer) if report.passes_with else answer
 
 

@@ -41,6 +41,7 @@ from kschedctl.reports.fixes.model import (
     FixStep,
     without_kind,
 )
+from kschedctl.reports.trial_report import TrialReport
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale
@@ -73,7 +74,7 @@ def fix_report(fix: Fix) -> FixReport:
         text=_with_places(fix.steps) if is_for_workload and fix.text else ". ".join(step.text for step in steps),
         proof=fix.proof,
         risk=str(fix.risk),
-        helps=list(map(named, sorted(fix.helps))),
+        helps=list(map(named, sorted(fix.record.helped))),
         corrects=corrections,
         changes=[
             change
@@ -85,9 +86,12 @@ def fix_report(fix: Fix) -> FixReport:
         steps=steps,
         kinds=[kind.value for kind in fix.kinds],
         harms=fix.harms,
+        drawbacks=list(fix.drawbacks),
+        cost=fix.cost,
         removes_cause=fix.removes_cause,
         repairs_cause=fix.bearing is Bearing.REPAIR,
-        remaining=sorted(map(str, fix.remaining)),
+        remaining=sorted(map(str, fix.record.blocked)),
+        trial=TrialReport.of(fix.record),
         depends_on_order=fix.depends_on_order,
         doubt=fix.doubt,
         may_be_refused=fix.may_be_refused,

@@ -8,11 +8,12 @@ from typing import Annotated, Any, Final
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, fix_key
-from kschedctl.diagnosis.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Trait, has_trait
+from kschedctl.diagnosis.causes.steps.kinds import Drawback, FixKind, FixScope, Harm, Proof, Trait, has_trait
 from kschedctl.objects.reporting.loss import ChangeLoss
 from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, Setting, doc
 from kschedctl.objects.text.phrases import format_names, join_sentences
+from kschedctl.reports.trial_report import TrialReport
 
 
 class FixChange(ReportObject, frozen=True, kw_only=True):
@@ -157,6 +158,8 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     steps: Annotated[list[FixStep], doc("The changes as steps to read.")] = []
     kinds: Annotated[list[str], doc("The kinds of fix that it has, as named in a `--costs` file.")] = []
     harms: Annotated[list[Harm], doc("What its trial shows that it costs.")] = []
+    drawbacks: Annotated[list[Drawback], doc("What ranks it below other fixes, the gravest first.")] = []
+    cost: Annotated[float, doc("The relative effort, which ranks fixes with the same drawbacks.")] = 0
     removes_cause: Annotated[bool, doc("Whether what it was sought for passes, even if another problem remains.")] = (
         False
     )
@@ -164,6 +167,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
         bool, doc("Whether it changes a setting that is in the way, instead of finding room.")
     ] = False
     remaining: Annotated[list[str], doc("The workloads that still lack pods.")] = []
+    trial: Annotated[TrialReport, doc("The causes behind `helps` and `remaining`.")] = TrialReport()
     depends_on_order: Annotated[bool, doc("Whether it works in some orders of events only.")] = False
     doubt: Annotated[str, doc("Why the answer with it is uncertain, if it depends on what is under way.")] = ""
     may_be_refused: Annotated[bool, doc("Whether admission could not be decided for one of the changes.")] = False

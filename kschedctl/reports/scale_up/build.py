@@ -18,6 +18,7 @@ from kschedctl.reports.model import (
     ScaleUpReport,
     ScaleUpVerdict,
 )
+from kschedctl.reports.trial_report import TrialReport
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
@@ -30,10 +31,6 @@ def with_scale_up(
     no_node_groups = list(_no_node_groups(scale_up_outcome.unscheduled))
     prices = [new_node.price for new_node in nodes if new_node.price is not None]
     counts = {len(nodes), *scale_up_outcome.scale_up.repeated_counts}
-    names = {new_node.node.name for new_node in nodes}
-    hosted = {pod.workload for pod in scale_up_outcome.scheduled if pod.node in names}
-    served = sorted(key for key in hosted if key.kind != "DaemonSet")
-    lacking = {pod.workload for pod in scale_up_outcome.unscheduled}
     report = ScaleUpReport(
         verdict=_verdict(scale_up_outcome),
         counted=counts_new_nodes,
@@ -42,8 +39,7 @@ def with_scale_up(
         no_node=no_node_groups,
         notes=list(scale_up_outcome.scale_up.notes) if nodes else [],
         count_range=[min(counts), max(counts)] if nodes and len(counts) > 1 else [],
-        helps=[str(key) for key in served if key not in lacking],
-        remaining=[str(key) for key in served if key in lacking],
+        trial=TrialReport.of(scale_up_outcome.record),
     )
     return replace(summary, scale_up=report)
 

@@ -12,6 +12,7 @@ from kschedctl.reports.fixes.model import without_kind
 from kschedctl.reports.layout.document import labeled_lines
 from kschedctl.reports.model import ClusterSummary, NewNodeGroup, NoNodeGroup, ScaleUpReport
 from kschedctl.reports.wording.prices import format_price
+from kschedctl.simulation.stages import BlockCode
 
 _MAX_LINES: Final = 6
 
@@ -49,9 +50,11 @@ def too_few_nodes(report: ScaleUpReport) -> str:
 def _effect(report: ScaleUpReport) -> str:
     """Nodes are too few only for the workloads that they are for, or if a limit keeps further ones from starting."""
     is_limited = any(reason.limits for group in report.no_node for reason in group.reasons)
-    if report.remaining or is_limited or not report.helps:
+    lacks_nodes = any(cause.code == BlockCode.UNSCHEDULABLE for cause in report.trial.remaining)
+    if lacks_nodes or is_limited or not report.trial.cleared:
         return ", which is not enough"
-    return f" for {format_names(list(map(without_kind, report.helps)), 2)}"
+    served = dict.fromkeys(without_kind(cause.workload) for cause in report.trial.cleared)
+    return f" for {format_names(list(served), 2)}"
 
 
 def with_new_nodes(verdict: str, cluster: ClusterSummary) -> str:

@@ -377,9 +377,7 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
     notes: Annotated[list[str], doc("Remarks on the changes and rollouts.")]
     next_steps: Annotated[list[str], doc("The notes that say how to complete a stuck rollout.")] = []
     background_notes: Annotated[list[str], doc("The notes that need no action.")] = []
-    note_kinds: Annotated[
-        dict[str, str], doc("For some notes: `deletion`, `uneven-spread`, or `unchanged` for no rollout.")
-    ] = {}
+    note_kinds: Annotated[dict[str, str], doc("For some notes: `deletion`, or `unchanged` for no rollout.")] = {}
     asked_namespaces: Annotated[list[str], doc("The namespaces of `-n` and the manifests. They come first.")] = []
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.text.phrases import as_sentence, plural
 from kschedctl.reports.blocked import named_workload
@@ -84,7 +85,7 @@ def _has_manifests(report: Simulation) -> bool:
 
 
 def _all_fixes(report: Simulation) -> list[FixReport]:
-    return [*report.fixes_for_question, *with_workload_fixes((), report)]
+    return joined_fixes(report.fixes_for_question, with_workload_fixes((), report))
 
 
 def _of_pending_workloads(report: Simulation, subject: ScreenSubject, answer: Answer) -> tuple[ScreenSubject, Answer]:

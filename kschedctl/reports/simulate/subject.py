@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.workload import WorkloadKey
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.text.phrases import as_sentence, format_names, no_replica_text, plural
 from kschedctl.objects.well_known import ZONE
@@ -116,13 +117,11 @@ def with_workload_fixes(fixes: Sequence[FixReport], report: Simulation) -> list[
     """Add the fixes for single workloads, unless the first fix for the question is enough."""
     if is_complete(fixes):
         return list(fixes)
-    for_gangs = [fix for group in report.groups for fix in group.fixes_for_workload]
-    for_workloads = [
-        replace(fix, helps=fix.helps or [named_workload(group.workload)])
+    for_workloads = (
+        [replace(fix, helps=fix.helps or [named_workload(group.workload)]) for fix in group.fixes_for_workload]
         for group in report.pending
-        for fix in group.fixes_for_workload
-    ]
-    return [*fixes, *for_gangs, *for_workloads]
+    )
+    return joined_fixes(fixes, *(group.fixes_for_workload for group in report.groups), *for_workloads)
 
 
 def is_about_pending_pods(report: Simulation) -> bool:

@@ -9,7 +9,9 @@ from msgspec import Struct
 from kschedctl.control_plane.autoscaling.results import NoScaleUpCode, ScaleUp
 from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
+from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.trial_record import TrialCause, TrialRecord, causes_of_pods, revision_of
 
 
 class ScaleUpOutcome(Struct, frozen=True):
@@ -41,6 +43,17 @@ class ScaleUpOutcome(Struct, frozen=True):
         """Whether an autoscaler may add a node for any of the pods that make it fail."""
         reasons = (reason for pod in self.unscheduled for reason in pod.no_scale_up_reasons)
         return not self.succeeds and any(reason.code is NoScaleUpCode.UNKNOWN for reason in reasons)
+
+    @property
+    def record(self) -> TrialRecord:
+        """What the new nodes do for the workloads that get pods on them, other than DaemonSets."""
+        names = {new_node.node.name for new_node in self.scale_up.nodes}
+        hosted = [pod for pod in self.scheduled if pod.node in names and pod.workload.kind != "DaemonSet"]
+        workloads = {pod.workload for pod in hosted}
+        return TrialRecord(
+            frozenset(TrialCause(pod.workload, revision_of(pod), BlockCode.UNSCHEDULABLE.value) for pod in hosted),
+            causes_of_pods(pod for pod in self.unscheduled if pod.workload in workloads),
+        )
 
     @classmethod
     def from_simulation(cls, simulation_result: SimulationResult) -> ScaleUpOutcome:

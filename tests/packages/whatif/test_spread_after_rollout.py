@@ -7,7 +7,7 @@ import pytest
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
-from kschedctl.whatif.rollout_spread import spreads_after_rollout, violated_spreads
+from kschedctl.whatif.rollout_spread import spreads_after_rollout
 from tests.support.builders import HOST, enter, node, pod, session
 
 _KEY = WorkloadKey("Deployment", "default", "web")
@@ -38,7 +38,7 @@ def test_max_skew_violation_is_reported_only_after_a_finished_rollout(places, st
         task.node = f"n{at}"
         tasks.append(task)
     rollouts = [RolloutResult(_KEY, 1, 5, 0, stuck)]
-    result = violated_spreads(loaded, tasks, rollouts)
+    result = [spread for spread in spreads_after_rollout(loaded, tasks, rollouts) if spread.is_violated]
     assert [item.domain_counts for item in result] == ([] if counts is None else [counts])
     ends = [(item.is_violated, item.is_per_revision) for item in spreads_after_rollout(loaded, tasks, rollouts)]
     assert ends == ([] if stuck else [(counts is not None, False)])

@@ -38,6 +38,7 @@ from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.changes import AddNode, Scale
 from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.trial_record import TrialCause
 
 _MAX_ROUNDS: Final = 12
 _MAX_ASKS_FOR_FEWER_STEPS: Final = 4
@@ -200,7 +201,10 @@ class DraftBuilder:
             return self._partial(useful_steps, initial, last) if useful_steps else None
         # A workload whose pods the steps get scheduled counts as helped, even if a check also refuses the workload.
         refused_only = outcome.refused.keys() - trials.failures(initial).blocked
-        return Draft(steps, FixReach.PARTIAL, failures.blocked | refused_only)
+        refusals = (
+            TrialCause(key, failures.definitions.revision_of(key), outcome.refused[key].code) for key in refused_only
+        )
+        return Draft(steps, FixReach.PARTIAL, failures.causes.union(refusals))
 
     def without_unneeded(self, steps: Steps, simulations: Sequence[FailedSimulation]) -> Steps:
         """Return the steps without those that the others make unnecessary."""

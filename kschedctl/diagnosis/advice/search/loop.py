@@ -40,17 +40,17 @@ _MAX_EXTENDED: Final = 3
 def find_fixes(
     question: FixQuestion, limits: SearchLimits = DEFAULT_LIMITS, costs: Mapping[str, float] = COSTS
 ) -> list[Fix]:
-    """Return the fixes for a question, best first. If there is none, return those whose failure has an `obstacle`."""
+    """Return the fixes for a question, best first. If there is none, return those whose failure was diagnosed."""
     if question.outcome.passes:
         return []
     search = _Search(question, limits, costs)
     fixes = list(map(search.judge.fix, search.run()))
     # A step for one workload may help some of its replicas.
-    helpful = [fix for fix in fixes if fix.reach and (fix.helps or fix.candidates or not search.blocked)]
+    helpful = [fix for fix in fixes if fix.reach and (fix.helps or fix.candidates or not search.judge.blocked)]
     judged = with_bearings([*helpful, *question.rivals], search.judge.causes, question.definitions)
     if best := ranked(judged, limits, costs):
         return [search.with_fewest_nodes(best[0]), *best[1:]]
-    return [fix for fix in fixes if fix.obstacle]
+    return [fix for fix in fixes if any(cause.wording for cause in fix.record.remaining)]
 
 
 class _Search:
@@ -63,10 +63,7 @@ class _Search:
         self._drafts: list[Draft] = []
         # For one pod, the sources cost a further simulation, which is often not needed.
         self._start = None if question.pod else _reproduced_failures(question)
-        self.blocked = question.outcome.remaining.union(question.outcome.refused)
-        if self._start is not None:
-            self.blocked |= self._start.blocked
-        self.judge = Judge(question, self.blocked, costs)
+        self.judge = Judge(question, self._start, costs)
         self._builder = DraftBuilder(question, limits, self.judge)
 
     def run(self) -> list[Draft]:
@@ -102,7 +99,9 @@ class _Search:
             return fix
         self._builder.trials.allow(MAX_CYCLES)  # Finding the fix has used up most of the trials.
         steps = self._builder.with_fewest_nodes(fix.steps, self._start.simulations)
-        return fix if steps == fix.steps else replace(self.judge.fix(Draft(steps)), bearing=fix.bearing)
+        if steps == fix.steps:
+            return fix
+        return replace(self.judge.fix(Draft(steps)), bearing=fix.bearing, drawbacks=fix.drawbacks, cost=fix.cost)
 
     def _try_options(self) -> None:
         """Take the first option for each failure, and then the next for the workloads that stay blocked."""
@@ -135,7 +134,7 @@ class _Search:
             if definitions.refuses(step.changes):
                 continue
             if step.unscheduled_count:
-                self._drafts.append(Draft((step,), FixReach.PARTIAL, frozenset([pod.workload])))
+                self._drafts.append(Draft((step,), FixReach.PARTIAL, self.judge.sought_for))
             else:
                 self._drafts.append(Draft((step,)))
             if len(self._harmless) >= self._limits.max_fixes:

@@ -24,6 +24,7 @@ from kschedctl.diagnosis.advice.question import (
     NOT_ASKED,
     STILL_FAILS,
     FailedSimulation,
+    Failures,
     FixOutcome,
     PodToFix,
 )
@@ -38,6 +39,7 @@ from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.objects.reporting.loss import LossKind
 from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.whatif.changes.changes import Change, Cordon
+from kschedctl.whatif.trial_record import TrialCause, TrialRecord
 
 _Report = TypeVar("_Report", bound=Struct)
 
@@ -71,23 +73,37 @@ class FixQuestion(Struct, frozen=True, kw_only=True):
 
 
 class Draft(Struct, frozen=True):
-    """Steps with the `reach` that their trials suggest."""
+    """Steps with the `reach` that their trials suggest, and the causes that are `remaining` in those."""
 
     steps: Steps
     reach: FixReach = FixReach.QUESTION
-    remaining: frozenset[WorkloadKey] = frozenset()
+    remaining: frozenset[TrialCause] = frozenset()
     depends_on_order: bool = False
 
 
 class Judge:
-    """Turns the drafts for one question into fixes. `blocked` are the workloads that fail without any."""
+    """Turns the drafts for one question into fixes. `start` has the simulations that fail without any.
 
-    def __init__(self, question: FixQuestion, blocked: frozenset[WorkloadKey], costs: Mapping[str, float]) -> None:
+    Attributes:
+        blocked: The workloads that fail without a fix.
+        causes: Their diagnosed causes, if they lack a node.
+        sought_for: Their causes, as trials record them.
+    """
+
+    def __init__(self, question: FixQuestion, start: Failures | None, costs: Mapping[str, float]) -> None:
         self._question = question
-        self._blocked = blocked
         self._costs = costs
+        outcome = question.outcome
+        shown = TrialRecord(outcome.causes.union(start.causes if start else ()))
+        self.blocked = shown.helped.union(outcome.remaining, outcome.refused)
         known_causes = question.trials.question.causes if question.trials else {}
-        self.causes = {key: cause for key, cause in known_causes.items() if key in blocked}
+        self.causes = {key: cause for key, cause in known_causes.items() if key in self.blocked}
+        codes = {key: cause.code for key, cause in self.causes.items()}
+        codes |= {key: reason.code for key, reason in outcome.refused.items()}
+        self.sought_for = shown.sought_for.union(
+            TrialCause(key, question.definitions.revision_of(key), codes.get(key, ""))
+            for key in self.blocked - shown.helped
+        )
         self.outcomes: dict[str, FixOutcome] = {}
 
     def outcome(self, steps: Steps) -> FixOutcome:
@@ -104,7 +120,7 @@ class Judge:
         fix = replace(
             self._unproven(draft.steps),
             reach=draft.reach,
-            remaining=draft.remaining,
+            record=TrialRecord(self.sought_for, draft.remaining),
             depends_on_order=draft.depends_on_order,
         )
         first = draft.steps[0]
@@ -123,7 +139,7 @@ class Judge:
             fix = replace(fix, reach=min(fix.reach, FixReach.PARTIAL))
         if any(part.depends_on_order for part in fix.combined_fixes):
             fix = replace(fix, depends_on_order=True)
-        return with_losses(replace(fix, helps=self._blocked - fix.remaining))
+        return with_losses(fix)
 
     def _unproven(self, steps: Steps) -> Fix:
         question = self._question
@@ -190,9 +206,7 @@ def limited_by(fix: Fix, outcome: FixOutcome) -> Fix:
         reach=min(fix.reach, reach),
         depends_on_order=fix.depends_on_order or outcome.depends_on_order,
         doubt=fix.doubt or outcome.doubt,
-        helps=fix.helps - outcome.remaining,
-        remaining=fix.remaining | outcome.remaining,
-        obstacle=outcome.obstacle,
+        record=fix.record.with_remaining(outcome.causes, outcome.remaining),
     )
 
 
@@ -265,7 +279,8 @@ def without_repeated_changes(fixes: Iterable[Fix]) -> list[Fix]:
 
 def restated(step: ChangeStep, helps: Iterable[WorkloadKey], definitions: Definitions, outcome: FixOutcome) -> Fix:
     """Return a command's own result, such as the nodes of a plan, in the form of a fix. No search has found it."""
-    fix = Fix((step,), reach=FixReach.QUESTION, helps=frozenset(helps), scope="result", definitions=definitions)
+    record = TrialRecord(frozenset(map(TrialCause, helps)))
+    fix = Fix((step,), reach=FixReach.QUESTION, record=record, scope="result", definitions=definitions)
     return with_losses(limited_by(fix, outcome))
 
 

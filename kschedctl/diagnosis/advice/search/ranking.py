@@ -1,17 +1,19 @@
-"""Order the fixes of one search by their drawbacks, and leave out those that add nothing."""
+"""Give the fixes of a search the drawbacks that rank them, and leave out those that add nothing."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from math import inf
-from typing import Final, NamedTuple
+from typing import Final
+
+from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.fix import Bearing, Fix, FixReach
 from kschedctl.diagnosis.advice.search_limits import SearchLimits
 from kschedctl.diagnosis.causes.steps.candidate import idea_key
 from kschedctl.diagnosis.causes.steps.costs import COSTS
 from kschedctl.diagnosis.causes.steps.description import causes_outage, gives_way, highest_risk
-from kschedctl.diagnosis.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
+from kschedctl.diagnosis.causes.steps.fix_keys import sort_key
+from kschedctl.diagnosis.causes.steps.kinds import MISTAKE_KINDS, Approach, Drawback, FixKind, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.reporting.loss import LossKind
@@ -42,10 +44,9 @@ def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float
         if not limits.allow_disruptive:  # A script may apply the first fix without reading it.
             fixes = [fix for fix in fixes if not any(loss.destroys_data for step in fix.steps for loss in step.losses)]
     fixes = [fix for fix in fixes if not any(_only_extends(fix, other) for other in fixes)]
-    if costs == COSTS:
-        ordered = sorted(fixes, key=_drawbacks)
-    else:  # A user who sets the costs gets the order that follows from them.
-        ordered = sorted(fixes, key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.cost))
+    # A user who sets the costs gets the order that follows from them.
+    counted = list(Drawback) if costs == COSTS else [Drawback.DISRUPTIVE]
+    ordered = sorted((replace(fix, drawbacks=_drawbacks(fix, counted)) for fix in fixes), key=sort_key)
     best: list[Fix] = []
     for fix, *_ in group_pairs((_effect_key(fix), fix) for fix in ordered).values():
         is_new_approach = _approach(fix) not in map(_approach, best)
@@ -103,43 +104,25 @@ def _edits_outside_release(fix: Fix) -> set[str]:
     }
 
 
-class _Drawbacks(NamedTuple):
-    """What counts against a fix, the gravest first. Fixes are sorted by these.
-
-    A fix that leaves the cause in place only puts off the repair and its price. Taking back what the user meant
-    comes late, but still before a harm, since it restores a state that has worked.
-    """
-
-    is_disruptive: bool
-    is_drastic: bool
-    leaves_cause: bool
-    has_outage: bool
-    has_side_effect: bool
-    undoes_intent: bool
-    has_loss: bool
-    is_indirect: bool
-    edits_other_workload: bool
-    strands_victim: bool
-    cost: float
-    lacks_evidence: bool
-
-
-def _drawbacks(fix: Fix) -> _Drawbacks:
+def _drawbacks(fix: Fix, counted: Sequence[Drawback]) -> list[Drawback]:
     first = fix.steps[0]
-    return _Drawbacks(
-        is_disruptive=fix.risk is Risk.DISRUPTIVE,
-        is_drastic=any(map(_is_drastic, fix.steps)),
-        leaves_cause=fix.bearing is Bearing.STOPGAP,
-        has_outage=causes_outage(fix.steps),
-        has_side_effect=gives_way(fix.steps) and first.kind is not FixKind.EDIT,
-        undoes_intent=first.kind is FixKind.UNDO,
-        has_loss=bool(first.losses) and not first.evidence,  # What is at fault has to restart sooner or later.
-        is_indirect=first.kind not in _DIRECT_KINDS,
-        edits_other_workload=bool(_edits_outside_release(fix)) and not first.evidence,
-        strands_victim=fix.verification.strands_pod,
-        cost=inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
-        lacks_evidence=not first.evidence,
-    )
+    applies = {
+        Drawback.WORKAROUND: fix.is_workaround,
+        Drawback.DISRUPTIVE: fix.risk is Risk.DISRUPTIVE,
+        Drawback.DRASTIC: any(map(_is_drastic, fix.steps)),
+        Drawback.LEAVES_CAUSE: fix.bearing is Bearing.STOPGAP,
+        Drawback.INCOMPLETE: fix.proof == "partial",
+        Drawback.OUTAGE: causes_outage(fix.steps),
+        Drawback.SIDE_EFFECT: gives_way(fix.steps) and first.kind is not FixKind.EDIT,
+        Drawback.UNDOES_INTENT: first.kind is FixKind.UNDO,
+        Drawback.LOSS: bool(first.losses) and not first.evidence,  # What is at fault has to restart sooner or later.
+        Drawback.INDIRECT: first.kind not in _DIRECT_KINDS,
+        Drawback.OTHER_WORKLOAD: bool(_edits_outside_release(fix)) and not first.evidence,
+        Drawback.STRANDS_VICTIM: fix.verification.strands_pod,
+        Drawback.LAST_RESORT: first.is_last_resort,
+        Drawback.NO_EVIDENCE: not first.evidence,
+    }
+    return [drawback for drawback in counted if applies.get(drawback)]
 
 
 def _is_drastic(step: ChangeStep) -> bool:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from typing import ClassVar, NamedTuple
+from typing import NamedTuple
 
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
@@ -35,11 +35,8 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
         amounts: What each waiting job holds on the pod's nodes.
     """
 
-    hint_stops_pods: ClassVar[bool] = True
-
     code: str = "Deadlock"
     names_fault: bool = True
-    hint_comes_first: bool = True
     resource: str
     job: WorkloadKey
     amounts: Mapping[WorkloadKey, int]
@@ -89,6 +86,14 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
             "That stops its "
             f"pods and frees {format_resource_amount(self.resource, self.amounts[self.rival])} {self.resource}"
         )
+
+    def alternative(self) -> str:
+        """See `BlockCause.alternative`."""
+        return self.hint()
+
+    def rules_out_more_nodes(self) -> bool:
+        """Return False, because nodes end the deadlock without stopping a job."""
+        return False
 
 
 def job_deadlock(facts: PodFacts) -> JobDeadlock | None:

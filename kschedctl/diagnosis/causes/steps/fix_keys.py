@@ -1,13 +1,16 @@
-"""Identify a fix by its changes, and join the fixes of several searches in one order.
+"""Identify a fix by its changes, and put any fixes in the one order.
 
 A `Fix` and its report have the same key, whatever their wording and proof.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
-from heapq import merge
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from typing import Any, Protocol, TypeVar
+
+from msgspec.structs import replace
+
+from kschedctl.diagnosis.causes.steps.kinds import Drawback
 
 FixKey = tuple[Hashable, ...]
 
@@ -22,7 +25,10 @@ class _ListedFix(Protocol):
     def is_complete(self) -> bool: ...
 
     @property
-    def is_workaround(self) -> bool: ...
+    def drawbacks(self) -> Sequence[Drawback]: ...
+
+    @property
+    def cost(self) -> float: ...
 
     @property
     def scenario(self) -> str | None: ...
@@ -47,26 +53,29 @@ def _hashable(value: Any) -> Hashable:
     return tuple(map(_hashable, value)) if isinstance(value, list | tuple) else value
 
 
-def distinct_fixes(fixes: Iterable[_Fix]) -> list[_Fix]:
-    """Return the first fix with each key."""
-    first_by_key: dict[FixKey, _Fix] = {}
-    for fix in fixes:
-        first_by_key.setdefault(fix.key, fix)
-    return list(first_by_key.values())
+def sort_key(fix: _ListedFix) -> tuple[float, ...]:
+    """Return what ranks a fix against any other, whichever search has found it. The lowest is the best."""
+    *grave, lacks_evidence = (drawback in fix.drawbacks for drawback in Drawback)
+    # The cause knows the order of its last resorts.
+    return (*grave, 0 if Drawback.LAST_RESORT in fix.drawbacks else fix.cost, lacks_evidence)
+
+
+def with_drawback(fix: _Fix, drawback: Drawback, applies: bool = True) -> _Fix:
+    """Return a fix with a drawback, or without it."""
+    drawbacks = [each for each in Drawback if (applies if each is drawback else each in fix.drawbacks)]
+    return replace(fix, drawbacks=drawbacks)  # type: ignore[type-var]  # A protocol cannot require a Struct.
 
 
 def joined_fixes(*searches: Iterable[_Fix]) -> list[_Fix]:
-    """Merge the ranked fixes of several searches. Each search keeps its order, and adds only what no earlier one has.
+    """Return the distinct fixes of several searches, best first.
 
-    A fix overtakes that of an earlier search only if it alone settles the question.
+    The first search that has any is for the whole question, or for its leading part. The fixes of the others are
+    side issues, unless one of them alone settles the question.
     """
-    known_keys: set[FixKey] = set()
-    additions: list[list[_Fix]] = []
+    first_by_key: dict[FixKey, _Fix] = {}
     for fixes in searches:
-        additions.append([fix for fix in fixes if fix.key not in known_keys])
-        known_keys.update(fix.key for fix in additions[-1])
-    return list(merge(*additions, key=_leaves_question_open))
-
-
-def _leaves_question_open(fix: _ListedFix) -> bool:
-    return not fix.is_complete or fix.is_workaround or fix.scenario is not None
+        is_leading = not first_by_key
+        for fix in fixes:
+            is_aside = not (is_leading or (fix.is_complete and fix.scenario is None))
+            first_by_key.setdefault(fix.key, with_drawback(fix, Drawback.SIDE_ISSUE) if is_aside else fix)
+    return sorted(first_by_key.values(), key=sort_key)

@@ -61,6 +61,34 @@ class Harm(StrEnum):
     """A workload has no ready pod for a while, or a Job or a bare pod loses its work."""
 
 
+class Drawback(StrEnum):
+    """What counts against a fix, the gravest first. Fixes are sorted by these, and then by their cost.
+
+    A fix that leaves the cause in place only puts off the repair and its price. Taking back what the user meant
+    comes late, but still before a harm, since it restores a state that has worked.
+    """
+
+    NOT_IN_SOURCE = "not-in-source"
+    """No edit of the chart's values or of the repository makes it."""
+    WORKAROUND = "workaround"
+    SIDE_ISSUE = "side-issue"
+    """It was sought for a part of the question, and another fix for the whole or for the leading part."""
+    DISRUPTIVE = "disruptive"
+    DRASTIC = "drastic"
+    LEAVES_CAUSE = "leaves-cause"
+    INCOMPLETE = "incomplete"
+    OUTAGE = "outage"
+    SIDE_EFFECT = "side-effect"
+    UNDOES_INTENT = "undoes-intent"
+    LOSS = "loss"
+    INDIRECT = "indirect"
+    OTHER_WORKLOAD = "other-workload"
+    STRANDS_VICTIM = "strands-victim"
+    LAST_RESORT = "last-resort"
+    NO_EVIDENCE = "no-evidence"
+    """Nothing shows that the field has changed. This alone counts less than the cost."""
+
+
 class Trait(Flag):
     """Properties that several kinds of fix share, so that the search and the reports need not list those kinds."""
 

@@ -10,7 +10,7 @@ UNEVEN_SPREAD = register(
     "uneven-spread",
     Stage.SCHEDULE,
     Weight.NOTE,
-    "Running pods exceed their own maxSkew, or crowd into one node or zone.",
+    "Pods exceed their own maxSkew, also after a rollout, or crowd into one node or zone.",
 )
 REPLICAS_END_TOGETHER = register(
     "replicas-end-together",

@@ -10,6 +10,8 @@ from msgspec.structs import replace
 from kschedctl.diagnosis.advice.search.proof import with_doubt
 from kschedctl.diagnosis.advice.search_budget import current_budget
 from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes, with_drawback
+from kschedctl.diagnosis.causes.steps.kinds import Drawback
 from kschedctl.gitops.edits.text import TextEdit
 from kschedctl.gitops.tracing.fields import Field, is_same
 from kschedctl.gitops.tracing.slots import Edits, filled, text_edits
@@ -50,18 +52,14 @@ class RepositorySteps:
     def for_question(self, fixes: Sequence[FixReport]) -> list[FixReport]:
         """Like `restated`, and take back the traced edit. A mistyped value is corrected before the cluster changes."""
         restated = self._steps.for_question(list(map(self._in_own_file, fixes)))
-        take_back = None
         with suppress(OutOfBudgetError):
-            take_back = self._take_back() if self._wants_take_back(restated) else None
-        if take_back:
-            # It follows the fixes that keep the intent of the change.
-            usable = (index for index, fix in enumerate(restated) if fix.is_complete and fix.risk != "disruptive")
-            position = max((index + 1 for index in list(usable)[:2]), default=0)
-            restated.insert(position, take_back)
+            if self._wants_take_back(restated) and (take_back := self._take_back()):
+                restated = joined_fixes([*restated, take_back])
         patches = (fix for fix in restated if fix.file_patch and fix.risk != "disruptive")
         correction = min(patches, key=self._steps.is_smaller_release, default=None)
         if correction and is_mistyped(self._fields, self._causes):
-            restated = [correction, *(fix for fix in restated if fix is not correction)]
+            judged = (with_drawback(fix, Drawback.LEAVES_CAUSE, fix is not correction) for fix in restated)
+            restated = joined_fixes(judged)
         with suppress(OutOfBudgetError), current_budget().tracing():
             return [*map(self._with_cause_line, restated[:1]), *restated[1:]]
         return restated

@@ -11,7 +11,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.advice.search.proof import with_proof
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.diagnosis.causes.steps.edits import Reference
-from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.kinds import Drawback, FixKind
 from kschedctl.gitops.edits.text import TextEdit, without_overlaps
 from kschedctl.gitops.pull_request import Objects
 from kschedctl.gitops.revision import RENDERERS
@@ -22,8 +22,10 @@ from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.text.phrases import format_names
 from kschedctl.objects.text.similar_names import is_similar
 from kschedctl.operations.gate.repository.rendered_fields import RenderedFields
+from kschedctl.reports.blocked import title_of
 from kschedctl.reports.fixes.model import FixChange, FixReport, FixStep, ManifestEdit
 from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.reports.trial_report import CauseReport, TrialReport
 from kschedctl.sources.files.content import RENDERED_PREFIX
 from kschedctl.sources.manifests.manifest_edits import without_free_text
 from kschedctl.whatif.changes.change_entries import change_entry
@@ -101,10 +103,13 @@ def take_back_fix(
         text=step.text,
         risk=step.risk,
         helps=list(helps),
+        trial=TrialReport(cleared=[CauseReport(title_of(workload)) for workload in helps]),
         changes=changes,
         scope="question",
         steps=[step],
         kinds=[step.kind],
+        drawbacks=[Drawback.UNDOES_INTENT, Drawback.INDIRECT],
+        cost=FixKind.UNDO.cost,
         removes_cause=True,
         repairs_cause=True,
     )

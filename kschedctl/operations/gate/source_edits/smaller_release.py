@@ -14,7 +14,7 @@ from kschedctl.diagnosis.advice.sampled_cuts import SampledCut, cuts_between, us
 from kschedctl.diagnosis.advice.search.proof import with_proof
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.diagnosis.causes.steps.edits import Reference
-from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
+from kschedctl.diagnosis.causes.steps.kinds import Drawback, FixKind, Risk
 from kschedctl.gitops.charts.values import value_of
 from kschedctl.gitops.documents import SOURCE, Object, get
 from kschedctl.gitops.pull_request import Objects
@@ -24,6 +24,7 @@ from kschedctl.objects.pods.pod_requests import CPU, MEMORY, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.text.phrases import format_names
 from kschedctl.reports.fixes.model import FixChange, FixReport, FixStep, ManifestEdit
+from kschedctl.reports.trial_report import CauseReport, TrialReport
 from kschedctl.simulation.session import Session
 from kschedctl.sources.namespacing import with_default_namespace
 from kschedctl.sources.parsing.line_map import FieldPath
@@ -206,14 +207,19 @@ def _fix(
         )
         for key, patch in patches
     ]
+    drawbacks = [Drawback.DISRUPTIVE, Drawback.DRASTIC] if any(cut.is_disruptive for cut in cuts) else []
+    drawbacks += [Drawback.UNDOES_INTENT] if kind is FixKind.UNDO else []
     return partial(
         FixReport,
         text=step.text,
         risk=step.risk,
         helps=list(map(named, sorted(blocked))),
+        trial=TrialReport(cleared=[CauseReport(str(key)) for key in sorted(blocked)]),
         changes=changes,
         scope="question",
         steps=[step],
         kinds=[kind.value],
+        drawbacks=[*drawbacks, Drawback.INDIRECT, Drawback.NO_EVIDENCE],
+        cost=kind.cost,
         removes_cause=True,
     )

@@ -14,8 +14,8 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.diagnosis.advice.search.proof import as_assumed, as_untested, with_doubt
 from kschedctl.diagnosis.advice.search_budget import current_budget
 from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError
-from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, joined_fixes
-from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, joined_fixes, with_drawback
+from kschedctl.diagnosis.causes.steps.kinds import Drawback, FixKind
 from kschedctl.errors import KschedError
 from kschedctl.gitops.pull_request import Objects
 from kschedctl.gitops.tracing.field_changes import FieldChange
@@ -97,7 +97,7 @@ class SourceSteps:
         return EditSearch(self._editor.tracer, self._editor.places)
 
     def restated(self, fixes: Sequence[FixReport]) -> list[FixReport]:
-        """Return the fixes that pass their test as edits, or need none. Those that no edit reaches are last."""
+        """Return the fixes that pass their test as edits, or need none."""
         return list(map(self._located, self._all_restated(fixes)))
 
     def for_question(self, fixes: Sequence[FixReport]) -> list[FixReport]:
@@ -115,7 +115,8 @@ class SourceSteps:
         return False
 
     def _all_restated(self, fixes: Sequence[FixReport]) -> list[FixReport]:
-        return sorted((each for fix in fixes for each in self._restated(fix)), key=self._edits_rendering)
+        restated = (each for fix in fixes for each in self._restated(fix))
+        return joined_fixes(with_drawback(fix, Drawback.NOT_IN_SOURCE, self._edits_rendering(fix)) for fix in restated)
 
     def _with_smaller_release(self, restated: list[FixReport]) -> list[FixReport]:
         first = next((fix for fix in restated if fix.risk != "disruptive"), None)
@@ -128,10 +129,10 @@ class SourceSteps:
         if (smaller := self._smaller_release) is None:
             return restated
         self._smaller_keys.add(smaller.key)
-        if smaller.risk == "disruptive":
-            return [*restated, smaller]
-        leading = [first, smaller] if first and is_usable else [smaller]
-        return sorted(joined_fixes(leading, restated), key=self._edits_rendering)
+        # Like new nodes, it only finds room. If only larger nodes would do, it is as much of a last resort.
+        for drawback in (Drawback.LEAVES_CAUSE, Drawback.LAST_RESORT):
+            smaller = with_drawback(smaller, drawback, first is not None and drawback in first.drawbacks)
+        return joined_fixes([*(fix for fix in restated if fix.key != smaller.key), smaller])
 
     def _edits_rendering(self, fix: FixReport) -> bool:
         """Return whether a step of a fix still edits a rendered manifest."""

@@ -15,7 +15,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
-from kschedctl.diagnosis.advice.definitions import change_target
+from kschedctl.diagnosis.advice.definitions import Definitions, change_target
+from kschedctl.diagnosis.advice.fix import Fix
 from kschedctl.diagnosis.advice.question import NO_BETTER, FixOutcome
 from kschedctl.diagnosis.advice.search_budget import current_budget
 from kschedctl.diagnosis.advice.sources.proposal_steps import step_of_proposal
@@ -27,13 +28,14 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.fixes.questions import definitions_of, tested_advice
 from kschedctl.reports.blocked import named_workload
-from kschedctl.reports.diagnostic.advice_results import AdviceResult, AdviceResults, reason_of
+from kschedctl.reports.diagnostic.advice_results import AdviceResults, reason_of
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.diagnostic.subject import Answer, predicted_state
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.trial_record import TrialCause
 
 _MAX_TESTED: Final = 3
 """Each test costs as much as the question, and the default view has the advice of only the first problem."""
@@ -41,7 +43,7 @@ _MAX_ALTERNATIVES: Final = 2
 
 
 class _Problem(Struct, frozen=True):
-    """A cause, a blocker or a doubt, with the workloads that it blocks and the proposals that can be tested."""
+    """A cause or a finding, with the workloads that it blocks and the proposals that can be tested."""
 
     source: BlockedCause | Caveat
     clause: str
@@ -52,6 +54,13 @@ class _Problem(Struct, frozen=True):
         """Return whether it is an `earlier` problem, whose figures may have changed."""
         has_same_workloads = bool(self.workloads) and self.workloads <= earlier.workloads
         return self.source.code == earlier.source.code and (has_same_workloads or self.clause == earlier.clause)
+
+    def causes(self, definitions: Definitions, wording: Wording | None = None) -> frozenset[TrialCause]:
+        """Return it as a trial records it. By default, it is worded as its source is."""
+        cause = TrialCause(None, "", self.source.code, wording or Wording(reason_of(self.source)))
+        keys = map(key_of_named, self.workloads)
+        own = [cause._replace(workload=key, revision=definitions.revision_of(key)) for key in keys]
+        return frozenset(own or [cause])
 
 
 class AdviceTrials(Struct, frozen=True):
@@ -69,7 +78,7 @@ class AdviceTrials(Struct, frozen=True):
         if not self.cluster.can_ask_again:
             return AdviceResults()
         failures = _failures(answer)
-        results: list[AdviceResult] = []
+        results: list[Fix] = []
         for problem, proposals in islice(_untested(answer), _MAX_TESTED):
             if results and current_budget().cuts_search():
                 break
@@ -79,8 +88,8 @@ class AdviceTrials(Struct, frozen=True):
 
     def _results(
         self, proposals: Sequence[Proposal], problem: _Problem, others: Sequence[_Problem], before: Sequence[Caveat]
-    ) -> list[AdviceResult]:
-        """Return the results of the proposals that pass, or else of the first that is known to fail."""
+    ) -> list[Fix]:
+        """Return the proposals that pass, or else the first that is known to fail."""
         definitions = definitions_of(self.cluster, self.release)
         all_steps = (step_of_proposal(proposal, definitions) for proposal in proposals)
         steps = tuple(step for step in all_steps if step and definitions.can_make(step.changes))
@@ -94,36 +103,39 @@ class AdviceTrials(Struct, frozen=True):
             )
             if is_still_refused and not any(map(definitions.file_of, filter(None, map(change_target, changes)))):
                 return NO_BETTER  # a fix edits a manifest, but only follows a change, whose request stays refused
-            outcome = _outcome(after, proposal, problem, others, before)
+            outcome = _outcome(after, proposal, problem, others, before, definitions)
             return NO_BETTER if not outcome.keeps_cause and definitions.refuses(changes) else outcome
 
-        blocked = [key_of_named(obj) for obj in problem.workloads]
-        fixes = [fix for fix in tested_advice(steps, definitions, ask, blocked) if fix.proof != "untested"]
-        results = [AdviceResult(problem.source, fix.proposal, fix) for fix in fixes if fix.proposal]
-        return [result for result in results if result.passes] or results[:1]
+        tested = tested_advice(steps, definitions, ask, problem.causes(definitions))
+        fixes = [fix for fix in tested if fix.proposal and fix.proof != "untested"]
+        return [fix for fix in fixes if fix.removes_cause] or fixes[:1]
 
 
 def _outcome(
-    after: Answer, proposal: Proposal, problem: _Problem, others: Sequence[_Problem], before: Sequence[Caveat]
+    after: Answer,
+    proposal: Proposal,
+    problem: _Problem,
+    others: Sequence[_Problem],
+    before: Sequence[Caveat],
+    definitions: Definitions,
 ) -> FixOutcome:
     """Return what the answer `after` a proposal shows about its problem. The `others` were there `before`."""
     remaining = _failures(after)
     unexplained = [failure for failure in remaining if not any(map(failure.is_like, others))]
-    no_effect = replace(NO_BETTER, obstacle=Wording(""))
+    no_effect = replace(NO_BETTER, causes=problem.causes(definitions))
     for failure in unexplained:
         source = failure.source
         if proposal.is_test_only and failure.is_like(problem) and _blames_patched_object(failure, proposal):
             return NO_BETTER  # Only the trial has that problem, because its values stand in for the user's.
         if reason_of(source) != reason_of(problem.source) and proposal not in source.proposals:
-            return replace(NO_BETTER, obstacle=_as_obstacle(failure, after.caveats))
+            return replace(NO_BETTER, causes=failure.causes(definitions, _as_obstacle(failure, after.caveats)))
     if unexplained:  # A problem with other proposals than before may be partly solved.
         return no_effect if any(proposal in failure.source.proposals for failure in unexplained) else NO_BETTER
     if any(problem.workloads & failure.workloads or not problem.workloads for failure in remaining):
         # The report names that other problem already. A repair is still needed, but a workaround gains nothing.
         return no_effect if proposal.is_workaround and problem.workloads else NO_BETTER
 
-    doubts = ranked_doubts(after.caveats)
-    if not (after.simulated == "yes" or remaining) or _keeps_doubt(problem.source, doubts):
+    if not (after.simulated == "yes" or remaining) or _keeps_finding(problem.source, after.caveats):
         return NO_BETTER
     return replace(outcome_of_fix(after.caveats, before), is_blocked=bool(remaining))
 
@@ -143,7 +155,9 @@ def _untested(answer: Answer) -> Iterator[tuple[_Problem, list[Proposal]]]:
     """Yield each problem with alternative proposals that a screen would show. A workaround follows any other fix."""
     problems = _failures(answer)
     if answer.simulated == "yes" and not (problems or answer.fixes):
-        problems = [_of_finding(doubt) for doubt in ranked_doubts(answer.caveats)[:1]]
+        # Such a note gets its advice only from a test.
+        notes = (note for note in answer.caveats if not (note.may_change_answer or note.next_step))
+        problems = list(map(_of_finding, [*ranked_doubts(answer.caveats)[:1], *dict.fromkeys(notes)]))
     for problem in problems:
         is_fixed = any(_replaces_advice(fix, problem) for fix in answer.shown_fixes)
         proposed = (proposal for proposal in problem.proposals if not _is_among(proposal, answer.fixes))
@@ -178,10 +192,12 @@ def _as_obstacle(problem: _Problem, caveats: Sequence[Caveat]) -> Wording:
     return Wording(problem.clause, advice=advice, commands=tuple(source.commands))
 
 
-def _keeps_doubt(source: BlockedCause | Caveat, doubts: Sequence[Caveat]) -> bool:
-    if not (isinstance(source, Caveat) and source.is_open):
+def _keeps_finding(source: BlockedCause | Caveat, findings: Sequence[Caveat]) -> bool:
+    """Return whether a doubt or a note is still made, and with the same weight."""
+    if not isinstance(source, Caveat) or source.blocks:
         return False
-    return any((doubt.code, doubt.objects) == (source.code, source.objects) for doubt in doubts)
+    same = (finding for finding in findings if (finding.code, finding.objects) == (source.code, source.objects))
+    return any(finding.is_open == source.is_open for finding in same)
 
 
 def _failures(answer: Answer) -> list[_Problem]:

@@ -49,7 +49,7 @@ def advice_results(
         if _is_reproduced(answer, unchanged):
             return trials.run(answer)
         if unchanged.simulated == "yes":  # A simulation can still show that the advice leads to a new problem.
-            return trials.run(answer).only_failures()
+            return AdviceResults([fix for fix in trials.run(answer).results if fix.record.uncovered])
     return AdviceResults()
 
 

@@ -34,6 +34,7 @@ from kschedctl.diagnosis.advice.sources.pdb_steps import pdb_trials
 from kschedctl.diagnosis.advice.sources.priority_steps import priority_options
 from kschedctl.diagnosis.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
 from kschedctl.diagnosis.causes.stages.quota import causes_with_unstarted_pods
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.diagnosis.causes.steps.kinds import NODE_KINDS, FixKind, FixScope
 from kschedctl.diagnosis.causes.steps.step import Steps, changes_of
 from kschedctl.diagnosis.findings.checks.drains import DRAIN_BLOCKED_BY_PDB
@@ -63,6 +64,7 @@ from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, changed_cluster
+from kschedctl.whatif.trial_record import TrialCause
 
 Ask = Callable[[Sequence[Change]], FixOutcome]
 FailureFinder = Callable[[SimulationResult, TrialInputs], FixOutcome]
@@ -193,9 +195,9 @@ def fixes_among(
     return find_fixes(question, SearchLimits(max_fixes=1 + len(rivals)))
 
 
-def tested_advice(steps: Steps, definitions: Definitions, ask: Ask, blocked: Iterable[WorkloadKey]) -> list[Fix]:
-    """Return those of some alternative steps that pass, or else those that have failed, each with its obstacle."""
-    outcome = replace(NO_BETTER, options=[[(step,) for step in steps]], remaining=frozenset(blocked))
+def tested_advice(steps: Steps, definitions: Definitions, ask: Ask, causes: frozenset[TrialCause]) -> list[Fix]:
+    """Return those of some alternative steps that clear some causes, or else those that are known to fail."""
+    outcome = replace(NO_BETTER, options=[[(step,) for step in steps]], causes=causes)
     # The advice is given in any case, so the user must learn if it loses data.
     limits = SearchLimits(allow_disruptive=True)
     return find_fixes(FixQuestion(definitions=definitions, ask=ask, outcome=outcome), limits)
@@ -421,7 +423,7 @@ class Advice:
         unwanted = cause.rules_out if cause and not blocked.is_in_group else frozenset()
         if blocked.is_in_group and scale_up is not None and scale_up.succeeds:
             unwanted |= {FixKind.NEW_NODE}
-        is_open = not self._first.succeeds and (self._best is None or blocked.workload in self._best.remaining)
+        is_open = not self._first.succeeds and (self._best is None or blocked.workload in self._best.record.blocked)
         key = blocked.workload
         own_pods = FailedSimulation(
             question.main,
@@ -443,5 +445,6 @@ class Advice:
             ruled_out=unwanted,
         )
         fixes = [fix for fix in find_fixes(for_workload) if unwanted.isdisjoint(fix.kinds)]
-        self.fixes += [fix for fix in fixes if is_open and fix.helps and question.definitions.can_make(fix.changes)]
+        savable = (fix for fix in fixes if is_open and fix.helps and question.definitions.can_make(fix.changes))
+        self.fixes = joined_fixes(self.fixes, savable)
         return fixes

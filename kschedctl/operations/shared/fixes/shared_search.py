@@ -40,6 +40,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.grouping import grouped
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.trial_record import TrialCause, TrialRecord
 
 _MIN_WORKLOADS: Final = 4
 """Fewer can afford their own searches, which also find the alternatives that suit only one of them."""
@@ -200,7 +201,8 @@ def _shared_nodes(pods: Sequence[RejectedPod], fix: Fix, budget: int) -> Iterato
         owner = pod.request.owner
         target = candidates.target([as_unbound_pod(pod.request.pod)], ownership)
         placement = placed_on(nodes_by_workload[owner], 0)
-        yield pod.name, replace(fix, target=target, verification=placement, helps=frozenset([owner]))
+        cause = TrialCause(owner, "deployed", pod.cause.code if pod.cause else "")
+        yield pod.name, replace(fix, target=target, verification=placement, record=TrialRecord(frozenset([cause])))
 
 
 def _placed_workloads(pods: Sequence[RejectedPod], result: SimulationResult) -> dict[WorkloadKey, list[str]]:

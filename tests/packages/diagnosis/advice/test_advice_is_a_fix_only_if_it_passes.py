@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.operations.simulate import rollout_notes, spread_fixes
+from kschedctl.operations.simulate import rollout_notes
 from tests.gallery import causes, doubts
 from tests.support import chains, check_cases, cli, karpenter
 from tests.support import manifests as m
@@ -659,16 +659,20 @@ def deployment(image):
     }
 
 
-@pytest.mark.parametrize(("limit", "label"), [(500, "(verified)"), (0, "(verified as a follow-up rollout)")])
-@pytest.mark.parametrize(("cpu", "helps"), [("8", True), ("500m", False)])
-def test_match_label_keys_is_suggested_only_if_it_evens_the_rollout(ask, monkeypatch, limit, label, cpu, helps):
+def uneven_note(report):
+    (note,) = [finding for finding in report["findings"] if finding["code"] == "uneven-spread"]
+    return note
+
+
+@pytest.mark.parametrize(("limit", "cpu", "helps"), [(500, "8", True), (500, "500m", False), (0, "8", False)])
+def test_match_label_keys_is_suggested_only_if_it_evens_the_rollout(ask, monkeypatch, limit, cpu, helps):
     monkeypatch.setattr(rollout_notes, "_MAX_PODS_TO_RESIMULATE", limit)
     old = [pod(f"web-{i}", "a", labels=LABELS | {"pod-template-hash": "old"}, owner=OWNER) for i in range(4)]
     cluster = [node("a", "a", cpu=cpu), node("b", "b", cpu="8"), deployment("web:1"), *old]
     code, report = ask("simulate -c cluster.json -f web.json", cluster=cluster, web=deployment("web:2"))
-    (note,) = [note for note in report["notes"] if "ends unevenly" in note]
+    note = uneven_note(report)
     assert code == 0
-    assert ("matchLabelKeys" in note, note.endswith(label)) == (helps, helps)
+    assert ("matchLabelKeys" in note["nextStep"], note["nextStepTested"]) == (helps, helps)
 
 
 @pytest.mark.usefixtures("in_tmp_path")
@@ -678,28 +682,16 @@ def test_constraint_that_workloads_share_keeps_counting_them_all():
     cluster = [node("a", "a", cpu="64"), node("b", "b", cpu="2")]
     cluster += [*app("one", "a", pod=fields), *app("two", "b", pod=fields)]
     report = ask_json("simulate", cluster, [m.deployment("two", 1, m.pod_spec(600, **fields))]).report
-    (note,) = [note for note in report["notes"] if ZONE in note]
+    note = uneven_note(report)["nextStep"]
     assert ("matchLabelKeys" in note, "maxSurge: 0" in note, "outage" in note) == (False, True, True)
 
 
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("command", ["simulate", "gate", "gate --survive nodes=1"])
-def test_advice_is_searched_for_once_and_reaches_the_report(command, monkeypatch):
-    searches = []
-    search = spread_fixes.spreading_steps
-
-    def counted(*arguments, **options):
-        searches.append(arguments[-1])
-        return search(*arguments, **options)
-
-    monkeypatch.setattr(spread_fixes, "spreading_steps", counted)
+def test_advice_of_a_note_reaches_the_report_but_is_no_fix(command):
     old = [pod(f"web-{i}", "a", labels=LABELS | {"pod-template-hash": "old"}, owner=OWNER) for i in range(4)]
     cluster = [node("a", "a", cpu="8"), node("b", "b", cpu="8"), deployment("web:1"), *old]
 
     report = ask_json(command, cluster, [deployment("web:2")]).report
 
-    simulation = report if command == "simulate" else report["scenarios"][0]["simulation"]
-    (note,) = [note for note, kind in simulation["noteKinds"].items() if kind == "uneven-spread"]
-    assert note.endswith("(verified)")
-    assert note in simulation["notes"]
-    assert searches.count(rollout_notes._skewed_workloads) == 1
+    assert (uneven_note(report)["nextStepTested"], report["fixes"]) == (True, [])

@@ -327,7 +327,7 @@ def test_every_proposal_has_an_effect(case, monkeypatch):
 
     case.run()
 
-    assert all(result.passes or result.obstacle or result.proposal.is_workaround for result in results)
+    assert all(fix.removes_cause or fix.record.uncovered or fix.is_workaround for fix in results)
 
 
 GATED = {"schedulingGates": [{"name": "example.com/wait"}]}

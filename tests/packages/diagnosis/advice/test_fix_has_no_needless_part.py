@@ -169,7 +169,7 @@ LARGE = passing(step(FixKind.REQUEST, "requests"), STRATEGY)
 
 @pytest.mark.parametrize("larger", [LARGE, passing(step(FixKind.REQUEST, "requests", "strategy"))])
 def test_fix_that_contains_a_passing_one_is_left_out(larger):
-    assert ranked([larger, SMALL], FULL_LIMITS) == [SMALL]
+    assert [fix.steps for fix in ranked([larger, SMALL], FULL_LIMITS)] == [SMALL.steps]
 
 
 @pytest.mark.parametrize(
@@ -184,4 +184,4 @@ def test_fix_that_contains_a_passing_one_is_left_out(larger):
     ids=["holds in all orders", "repairs the cause", "avoids a harm", "corrects a mistake", "ends a whole drain"],
 )
 def test_larger_fix_stays_if_it_achieves_more(smaller, larger):
-    assert larger in ranked([larger, smaller], FULL_LIMITS)
+    assert larger.steps in [fix.steps for fix in ranked([larger, smaller], FULL_LIMITS)]

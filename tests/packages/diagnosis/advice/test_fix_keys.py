@@ -1,17 +1,18 @@
 """A fix is known by its changes, and one that has none is still shown."""
 
-from typing import NamedTuple
+from itertools import pairwise
 
 import pytest
 
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.diagnosis.advice.definitions import Definitions
 from kschedctl.diagnosis.advice.fix import Fix
-from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes, fix_key, joined_fixes
-from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.fix_keys import fix_key, joined_fixes
+from kschedctl.diagnosis.causes.steps.kinds import Drawback, FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.fixes.build import fix_report
+from kschedctl.reports.fixes.model import FixReport
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
 from kschedctl.whatif.changes.changes import Cordon
 from tests.support import cli
@@ -31,7 +32,7 @@ def test_key_follows_from_the_changes_and_not_from_the_words(tmp_path):
 
     fixes = [uncordon("Open it", "a1"), uncordon("Open it", "a2"), uncordon("Open them", "a1", "a2")]
 
-    assert distinct_fixes([*fixes, uncordon("Uncordon a1", "a1")]) == fixes
+    assert joined_fixes([*fixes, uncordon("Uncordon a1", "a1")]) == fixes
     assert [fix_report(fix).key for fix in fixes] == [fix.key for fix in fixes]
 
 
@@ -47,34 +48,34 @@ def test_fixes_without_entries_stay_apart(entries):
     assert fix_key(entries, "Add a node") != fix_key(entries, "Lower the request")
 
 
-class Listed(NamedTuple):
-    key: str
-    is_complete: bool = False
-    is_workaround: bool = False
-    scenario: str | None = None
+def listed(text, *drawbacks, proof="passes", cost=1.0, scenario=None):
+    fields = {"risk": "safe", "helps": [], "changes": []}
+    return FixReport(text=text, proof=proof, drawbacks=list(drawbacks), cost=cost, scenario=scenario, **fields)
+
+
+@pytest.mark.parametrize(("graver", "milder"), list(pairwise(Drawback)))
+def test_passing_fixes_are_ranked_alike_whichever_search_finds_them(graver, milder):
+    better, worse = listed("better", milder), listed("worse", graver)
+
+    assert joined_fixes([worse], [better]) == joined_fixes([better], [worse]) == [better, worse]
+    assert joined_fixes([worse, better]) == [better, worse]
+
+
+def test_cost_counts_after_every_drawback_but_a_lack_of_evidence():
+    fixes = [listed("cheap", Drawback.NO_EVIDENCE), listed("costly", cost=9), listed("late", Drawback.LAST_RESORT)]
+
+    assert joined_fixes(reversed(fixes)) == fixes
 
 
 @pytest.mark.parametrize(
-    ("earlier", "later", "expected"),
-    [
-        (Listed("node"), Listed("edit", True), ["edit", "node"]),
-        (Listed("node", True), Listed("edit", True), ["node", "edit"]),
-        (Listed("node"), Listed("edit"), ["node", "edit"]),
-        (Listed("node"), Listed("edit", True, is_workaround=True), ["node", "edit"]),
-        (Listed("node"), Listed("edit", True, scenario="zone loss"), ["node", "edit"]),
-        (Listed("node", True, is_workaround=True), Listed("edit", True), ["edit", "node"]),
-        (Listed("edit"), Listed("edit", True), ["edit"]),
-    ],
+    ("later", "leads"),
+    [({}, True), ({"proof": "partial"}, False), ({"scenario": "zone loss"}, False)],
+    ids=["passes", "partial", "one scenario"],
 )
-def test_later_search_leads_only_if_it_alone_passes(earlier, later, expected):
-    assert [fix.key for fix in joined_fixes([earlier], [later])] == expected
+def test_fix_for_a_further_part_leads_only_if_it_alone_passes(later, leads):
+    first, _ = joined_fixes([listed("node", Drawback.INCOMPLETE, proof="partial")], [listed("edit", **later)])
 
-
-def test_each_search_keeps_its_order():
-    earlier = [Listed("safe part"), Listed("disruptive", True)]
-    later = [Listed("disruptive", True), Listed("edit", True), Listed("other part")]
-
-    assert [fix.key for fix in joined_fixes(earlier, later)] == ["edit", "safe part", "disruptive", "other part"]
+    assert (first.text == "edit") == leads
 
 
 def with_pending_pod(name, template_fields, pod_fields):

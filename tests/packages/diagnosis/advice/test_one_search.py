@@ -1,5 +1,6 @@
 """All commands take their fixes from one search, with one judge and one order."""
 
+import msgspec
 import pytest
 
 from kschedctl import Cordon
@@ -13,8 +14,10 @@ from kschedctl.diagnosis.advice.sources import table
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.candidate_fix import CandidateFix
 from kschedctl.diagnosis.causes.steps.costs import COSTS
+from kschedctl.diagnosis.causes.steps.fix_keys import sort_key
 from kschedctl.diagnosis.causes.steps.kinds import MISTAKE_KINDS, FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
+from kschedctl.reports.fixes.model import FixReport
 from tests.gallery import causes
 from tests.support import manifests as m
 from tests.support import recorded_states as s
@@ -146,6 +149,10 @@ def test_no_command_has_a_search_of_its_own(name, monkeypatch):
     sources = [*report["findings"], *(entry["cause"] for entry in report.get("blocked", ()))]
     judged = [source for source in sources if source["nextStepTested"] or source["failedTest"]]
     assert [source["nextStep"] for source in judged] == []
+    # Only a command's own result has a label then, such as the flags of a drain.
+    advice = [source["nextStep"] for source in sources if source["nextStep"]]
+    labeled = [step["text"] for step in report["summary"]["steps"] if step["label"]]
+    assert report["fixes"] or set(labeled).isdisjoint(advice)
 
 
 @pytest.mark.parametrize(("sources", "kinds"), [(table.SOURCES, [["typo"]]), ([], [])])
@@ -184,7 +191,7 @@ def test_bare_pod_is_released_from_a_node_that_rejects_it(command):
 
 @gallery
 @pytest.mark.parametrize("as_check", [False, True])
-def test_first_fix_needs_each_of_its_steps(name, as_check, monkeypatch):
+def test_fixes_are_in_the_one_order_and_the_first_needs_each_step(name, as_check, monkeypatch):
     judge_by_fix = {}
     make_fix = Judge.fix
 
@@ -215,6 +222,8 @@ def test_first_fix_needs_each_of_its_steps(name, as_check, monkeypatch):
 
     assert "internal error" not in result.stderr
     assert not any(needless)
+    keys = list(map(sort_key, msgspec.convert(result.report["fixes"], list[FixReport])))
+    assert keys == sorted(keys)
 
 
 def test_fix_that_needs_further_steps_does_not_hide_one_that_needs_none():
@@ -225,4 +234,4 @@ def test_fix_that_needs_further_steps_does_not_hide_one_that_needs_none():
     single = Fix((step_of(FixKind.TOLERATION, FixKind.REQUEST),), reach=FixReach.QUESTION)
     extended = Fix((step_of(FixKind.TOLERATION), ChangeStep(FixKind.NEW_NODE)), reach=FixReach.QUESTION)
 
-    assert single in ranked([single, extended], DEFAULT_LIMITS, COSTS)
+    assert single.steps in [fix.steps for fix in ranked([single, extended], DEFAULT_LIMITS, COSTS)]

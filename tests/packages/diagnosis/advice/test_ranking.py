@@ -56,4 +56,4 @@ DEEP_CUT = replace(UNDO, steps=(ChangeStep(FixKind.REQUEST, "Cut", risk=Risk.DIS
 )
 def test_better_fix_leads_whatever_the_order_of_finding(better, worse):
     for fixes in ([better, worse], [worse, better]):
-        assert ranked(fixes, FULL_LIMITS, COSTS)[0] is better
+        assert ranked(fixes, FULL_LIMITS, COSTS)[0].steps == better.steps

@@ -2,8 +2,11 @@
 
 from itertools import product
 
+import msgspec
 import pytest
 
+from kschedctl.reports.diagnostic.fix_steps import proof_limits
+from kschedctl.reports.fixes.model import FixReport
 from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m
 from tests.support import recorded_states as s
@@ -63,6 +66,16 @@ def test_skew_counts_the_nodes_that_the_scheduler_counts(policy, is_tainted):
     assert breaks_rule == (policy == "Ignore" or not is_tainted)
 
 
+@pytest.mark.parametrize(("policy", "zones"), [("Honor", "1 zone"), ("Ignore", "2 zones")])
+def test_min_domains_counts_the_zones_that_the_scheduler_counts(policy, zones):
+    spread = m.zone_spread("web", minDomains=3, nodeTaintsPolicy=policy)
+    cluster = [m.node("a1"), m.node("b1", "b", tainted=True), *app("web", "a1", "b1", "", pod=spread)]
+
+    report = Case("explain deploy/web -n shop", cluster).report()
+
+    assert report["blocked"][0]["cause"]["reason"].endswith(zones)
+
+
 def autoscaled(*objects, maximum=5):
     member = patched(labeled(m.node("a1"), {ca.EKS_POOL: "main"}), spec={"providerID": "aws:///a/i-1"})
     groups = ca.group(ca.asg("main"), maximum=maximum), ca.group(ca.asg("burst"), size=0)
@@ -72,13 +85,29 @@ def autoscaled(*objects, maximum=5):
 ABANDONED = app("old", "", cpu=100, pod={"nodeSelector": {"disk": "old"}})
 
 
-@pytest.mark.parametrize(("pending", "key"), [(1, "helps"), (2, "remaining")])
+@pytest.mark.parametrize(("pending", "key"), [(1, "cleared"), (2, "remaining")])
 def test_new_node_is_too_few_only_for_a_workload_that_it_hosts(pending, key):
     cluster = autoscaled(*app("api", "a1", *[""] * pending, cpu=3000), *ABANDONED, maximum=2)
 
     scale_up = Case("simulate --autoscale", cluster).report()["cluster"]["scaleUp"]
 
-    assert scale_up[key] == scale_up["helps"] + scale_up["remaining"] == ["shop/Deployment/api"]
+    cause = {"workload": "shop/Deployment/api", "revision": "deployed", "code": "unschedulable"}
+    assert scale_up["trial"] == {"cleared": [], "remaining": [], key: [cause]}
+
+
+@pytest.mark.parametrize("command", ["simulate", "gate"])
+def test_trial_records_the_cause_that_a_step_clears_and_the_one_that_it_uncovers(command):
+    cluster = [m.node("a1"), *app("api", "a1", cpu=100), m.quota({"requests.cpu": "1"})]
+
+    report = Case(command, cluster, [web(1, 300_001), m.deployment("mail", 1, m.pod_spec(1500))]).run().report
+
+    trial = report["fixes"][0]["trial"]
+    own = {key: [each for each in trial[key] if each["workload"].endswith("web")] for key in trial}
+    causes = {key: [(cause["revision"], cause["code"]) for cause in own[key]] for key in own}
+    assert causes == {"cleared": [("new", "quota-exceeded")], "remaining": [("new", "unschedulable")]}
+    assert list(proof_limits(msgspec.convert(report["fixes"][0], FixReport))) == [
+        "Another cause then blocks shop/web."
+    ]
 
 
 def test_doubt_about_another_pending_pod_leaves_the_label_of_a_step():
