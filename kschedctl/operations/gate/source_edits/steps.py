@@ -130,8 +130,9 @@ class SourceSteps:
             return restated
         self._smaller_keys.add(smaller.key)
         # Like new nodes, it only finds room. If only larger nodes would do, it is as much of a last resort.
-        for drawback in (Drawback.LEAVES_CAUSE, Drawback.LAST_RESORT):
-            smaller = with_drawback(smaller, drawback, first is not None and drawback in first.drawbacks)
+        shared = {Drawback.LEAVES_CAUSE, Drawback.LAST_RESORT}.intersection(first.drawbacks if first else ())
+        for drawback in shared | ({Drawback.SIDE_EFFECT} if Drawback.LAST_RESORT in shared else set()):
+            smaller = with_drawback(smaller, drawback)
         return joined_fixes([*(fix for fix in restated if fix.key != smaller.key), smaller])
 
     def _edits_rendering(self, fix: FixReport) -> bool:
