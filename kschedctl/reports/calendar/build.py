@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.reports.calendar.model import DatedPurchase, PurchaseCalendar, ReachedLimit
+from kschedctl.reports.calendar.model import CalendarTotal, DatedPurchase, PurchaseCalendar, ReachedLimit
+from kschedctl.reports.plan.bill import Bill
 from kschedctl.reports.plan.chained import merged_cluster
 from kschedctl.reports.plan.model import NodePlan
 
@@ -49,12 +50,18 @@ def calendar_report(
         purchases=purchases,
         failed_plan=replace(last, fragmentation=None) if has_failed else None,
         bill=bill,
+        total=_total(purchases, bill) if bill and not has_failed else None,
         limits=list(limits),
         all_tried=all(plan.all_tried for plan in plans),
         already_failing=list(dict.fromkeys(own for plan in plans for own in plan.safety.already_failing)),
         set_aside=last.set_aside,
         grown_share=last.grown_share,
     )
+
+
+def _total(purchases: Sequence[DatedPurchase], bill: Bill) -> CalendarTotal:
+    cost = sum((purchase.monthly_bill or 0) * (purchase.until_month - purchase.month) for purchase in purchases)
+    return CalendarTotal(cost=cost, cost_without=bill.monthly_before * purchases[-1].until_month)
 
 
 def _is_usable(plan: NodePlan) -> bool:

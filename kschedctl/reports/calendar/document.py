@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from calendar import month_abbr, month_name
+from calendar import month_name
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
@@ -12,17 +12,30 @@ from msgspec.structs import replace
 from kschedctl.objects.text.phrases import lower_first, plural
 from kschedctl.reports.calendar.build import month_after
 from kschedctl.reports.calendar.model import DatedPurchase, PurchaseCalendar, ReachedLimit
+from kschedctl.reports.calendar.tables import (
+    calendar_table,
+    has_failed,
+    nodes_table,
+    pools_table,
+    purchases_table,
+    when_text,
+)
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, short_name
 from kschedctl.reports.layout.advice import Advice
 from kschedctl.reports.layout.charts import Chart
-from kschedctl.reports.layout.document import Block, DocumentContext, FactList, ReportDocument, labeled_lines
+from kschedctl.reports.layout.document import (
+    Block,
+    CompactForm,
+    DocumentContext,
+    FactList,
+    KeyFigure,
+    ReportDocument,
+    labeled_lines,
+)
 from kschedctl.reports.layout.key_figures import count_figure
-from kschedctl.reports.layout.output_media import UNLIMITED
-from kschedctl.reports.layout.table import Cell, CellKind, Column, Row, Table, TonedCell
-from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.plan.bill import bill_chart, bill_figures, bill_sentences, money_of
-from kschedctl.reports.plan.needs import PoolNeed, need_cells, need_columns
+from kschedctl.reports.plan.needs import TYPES_AND_ZONES
 from kschedctl.reports.plan.pools import limit_warnings, spare_node_warnings
 from kschedctl.reports.plan.safety import workload_names
 from kschedctl.reports.plan.subject import cost_limit_step, plan_answer, plan_subject
@@ -38,10 +51,7 @@ from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.set_aside import SetAside, set_aside_facts
 from kschedctl.simulation.modes import FailMode
 
-_MONTHS_PER_YEAR: Final = 12
 _MAX_DATED_QUOTAS: Final = 3
-_MAX_ROWS: Final = 25
-_MAX_ROWS_BESIDE_FINDINGS: Final = 16
 _ROUNDED_UP: Final = "growth-rounded-up"
 
 
@@ -60,18 +70,19 @@ def names(reports: Iterable[PurchaseCalendar]) -> Iterator[str]:
 
 
 def _document(report: PurchaseCalendar, context: DocumentContext) -> ReportDocument:
-    whole_table = _calendar_table(report, is_brief=False)
-    is_brief = len(whole_table.rows) > (_MAX_ROWS if report.verdict == "yes" else _MAX_ROWS_BESIDE_FINDINGS)
-    table = _calendar_table(report, is_brief=True) if is_brief else whole_table
-    bill = list(bill_sentences(report.bill))
+    table = calendar_table(report)
+    bill = [*bill_sentences(report.bill), *_total_sentences(report)]
+    earlier_purchases = [purchases_table(report)] if report.failed_plan and len(report.purchases) > 1 else []
     report_document = ReportDocument(
-        lead_lines=bill if report.verdict == "yes" else (),
+        lead_lines=[" ".join(bill)] if bill and report.verdict == "yes" else (),
         header_line=header_line(report, context.now),
         changes=report.changes,
         build_charts=lambda: _charts(report),
-        key_figures=[*bill_figures(report.bill), count_figure("Nodes to add", _node_count(report.purchases))],
-        blocks=[*([whole_table] if report.failed_plan or is_brief else []), *_detail_blocks(report)],
-        screen_blocks=[table] if report.failed_plan and len(report.purchases) > 1 else [],
+        key_figures=list(_key_figures(report)),
+        blocks=[*([table] if report.failed_plan else []), *_detail_blocks(report)],
+        screen_blocks=earlier_purchases,
+        compact_forms=[] if report.failed_plan else [CompactForm(purchases_table(report), [pools_table(report)])],
+        wide_pointer=TYPES_AND_ZONES if _node_count(report.purchases) else "More",
         prefers_tables=True,
         is_tall=True,
     )
@@ -154,50 +165,25 @@ def _from_when(report: PurchaseCalendar, purchase: DatedPurchase) -> str:
     return " for the growth" if purchase.until_month else ""
 
 
-def _when(report: PurchaseCalendar, purchase: DatedPurchase) -> str:
-    if not purchase.until_month:
-        return "today"
-    if purchase.date is None:
-        return f"month {purchase.month}"
-    year, month = purchase.date.split("-")
-    return month_abbr[int(month)] + (f" {year}" if report.months > _MONTHS_PER_YEAR else "")
+def _total_sentences(report: PurchaseCalendar) -> Iterator[str]:
+    if total := report.total:
+        money = money_of(report.bill)
+        added = total.cost - total.cost_without
+        share = f", of which {money.text(added)} is for new nodes" if added else ""
+        yield f"The total for {plural(report.months, 'month')} is {money.text(total.cost)}{share}."
 
 
-def _calendar_table(report: PurchaseCalendar, *, is_brief: bool) -> Table:
-    """Give each pool of each purchase a row. If the table `is_brief`, the pools of a later purchase share one."""
-    columns = [
-        Column("when", CellKind.NAME, merge_repeats=True),
-        Column("up to", CellKind.NUMBER, merge_repeats=True),
-        *need_columns([need for own in report.purchases for need in own.needs], report.bill, report.survives),
-    ]
-    rows = [row for purchase in report.purchases for row in _purchase_rows(report, purchase, is_brief=is_brief)]
-    notes = ["? Uncertain"] if any(purchase.verdict == "unknown" for purchase in report.purchases) else []
-    return Table(columns, rows, "row", UNLIMITED, notes, min_rows=len(rows))
-
-
-def _purchase_rows(report: PurchaseCalendar, purchase: DatedPurchase, *, is_brief: bool) -> list[Row]:
-    when = _when(report, purchase)
-    lead: list[Cell] = [
-        TonedCell(f"{when}?", Tone.MIXED) if purchase.verdict == "unknown" else when,
-        f"+{purchase.growth:.0f}%" if purchase.until_month else "",
-    ]
-    no_cost = [""] if report.bill else []
-    if _has_failed(report, purchase):
-        return [Row([*lead, "-", "-", *no_cost, TonedCell("no plan found", Tone.NO)])]
-    if not purchase.needs:
-        return [Row([*lead, "-", 0, *no_cost, ""])]
-    needs = [_joined(purchase)] if is_brief and purchase.month and purchase.needs[1:] else purchase.needs
-    return [Row([*lead, *need_cells(need, report.bill)]) for need in needs]
-
-
-def _joined(purchase: DatedPurchase) -> PoolNeed:
-    """Sum up a purchase, with the reason for its dearest pool."""
-    pools = plural(len(purchase.needs), "pool")
-    return replace(purchase.needs[0], pool=pools, count=purchase.node_count, cost=purchase.cost)
-
-
-def _has_failed(report: PurchaseCalendar, purchase: DatedPurchase) -> bool:
-    return report.failed_plan is not None and purchase is report.purchases[-1]
+def _key_figures(report: PurchaseCalendar) -> Iterator[KeyFigure]:
+    if (total := report.total) and (bill := report.bill):
+        money = money_of(bill)
+        yield KeyFigure(f"Total for {plural(report.months, 'month')}", money.text(total.cost))
+        yield KeyFigure("Of that, for new nodes", money.text(total.cost - total.cost_without))
+        yield KeyFigure("Monthly cost today", money.text(bill.monthly_before))
+        last_month = _month_text(report, report.purchases[-1].month)
+        yield KeyFigure(f"Monthly cost from {last_month}", money.text(bill.monthly_after))
+    else:
+        yield from bill_figures(report.bill)
+    yield count_figure("Nodes to add", _node_count(report.purchases))
 
 
 def _warnings(report: PurchaseCalendar) -> Iterator[str]:
@@ -247,7 +233,7 @@ def _steps(report: PurchaseCalendar) -> Iterator[Advice]:
     first = next((purchase for purchase in report.purchases if purchase.nodes), None)
     if first is None or report.verdict != "yes":
         return
-    hints = ["-o wide has their types and zones."]
+    hints = []
     if not any(report.survives.values()) and any(any(spare_node_warnings(own.pools)) for own in report.purchases):
         hints.append("For a spare node too, plan with --survive nodes=1.")
     if first.month:
@@ -265,7 +251,7 @@ def _charts(report: PurchaseCalendar) -> list[Chart]:
     if today.nodes:
         bars.append(("With today's needs", [bill.monthly_before, with_today, 0]))
     for purchase in quarters:
-        if not _has_failed(report, purchase):
+        if not has_failed(report, purchase):
             growth = (purchase.monthly_bill or 0) - bill.monthly_before - with_today
             bars.append((f"From {_month_text(report, purchase.month)}", [bill.monthly_before, with_today, growth]))
     return [bill_chart(bill, ["current nodes", "needed today", "for growth"], bars)]
@@ -273,30 +259,14 @@ def _charts(report: PurchaseCalendar) -> list[Chart]:
 
 def _detail_blocks(report: PurchaseCalendar) -> Iterator[Block]:
     if _node_count(report.purchases):
-        yield _nodes_table(report)
+        yield nodes_table(report)
     yield FactList.from_pairs(_fact_rows(report))
-
-
-def _nodes_table(report: PurchaseCalendar) -> Table:
-    columns = [
-        Column("when", CellKind.NAME, merge_repeats=True),
-        Column("add", CellKind.NUMBER),
-        Column("node type", CellKind.NAME_CUT),
-        Column("pool", CellKind.LONG_NAME),
-        Column("zone", CellKind.NAME),
-    ]
-    rows = [
-        Row([_when(report, purchase), new.count, new.type, new.pool or "<new>", new.zone or "<none>"])
-        for purchase in report.purchases
-        for new in (added.summary() for added in purchase.nodes)
-    ]
-    return Table(columns, rows, "row", UNLIMITED)
 
 
 def _fact_rows(report: PurchaseCalendar) -> Iterator[tuple[str, str]]:
     if bill := report.bill:
         bills = (
-            f"{_when(report, purchase)}: {money_of(bill).text(purchase.monthly_bill or 0)} a month"
+            f"{when_text(report, purchase)}: {money_of(bill).text(purchase.monthly_bill or 0)} a month"
             for purchase in report.purchases
         )
         yield from labeled_lines("bill", bills)

@@ -55,6 +55,13 @@ class ReachedLimit(ReportObject, frozen=True, kw_only=True):
     months: Annotated[int, doc("The whole months for which it suffices. An estimate.")]
 
 
+class CalendarTotal(ReportObject, frozen=True, kw_only=True):
+    """The monthly bills of all months together. A node is paid for from the month in which it is added."""
+
+    cost: Annotated[int, doc("With the purchases.")]
+    cost_without: Annotated[int, doc("With only today's nodes.")]
+
+
 class PurchaseCalendar(DiagnosedReport, frozen=True, kw_only=True):
     """The nodes to add today and in each quarter. The verdict is the worst of its purchases."""
 
@@ -73,6 +80,7 @@ class PurchaseCalendar(DiagnosedReport, frozen=True, kw_only=True):
     purchases: Annotated[list[DatedPurchase], doc("Today's, then one for each quarter, up to the first that fails.")]
     failed_plan: Annotated[NodePlan | None, doc("The search for the last purchase, if it has found no plan.")] = None
     bill: Annotated[Bill | None, doc("The cost of all nodes today and after all purchases. Null without prices.")]
+    total: Annotated[CalendarTotal | None, doc("Null without prices, or if a purchase has no plan.")] = None
     limits: Annotated[list[ReachedLimit], doc("The quotas and maxima that the growth reaches, the earliest first.")]
     all_tried: Annotated[bool, doc("Whether each search finished before its limit.")]
     already_failing: Annotated[

@@ -77,7 +77,8 @@ def with_risks(
     document = _with_asides(document, subject, answer, asides, context)
     diagnostic = document.diagnostic
     assert diagnostic is not None
-    return replace(document, diagnostic=replace(diagnostic, other_causes=[*diagnostic.unlisted_causes, *causes]))
+    diagnostic = replace(diagnostic, other_causes=[*diagnostic.unlisted_causes, *causes])
+    return replace(document, diagnostic=diagnostic, prefers_tables=bool(diagnostic.table) and report.verdict == "yes")
 
 
 def _repeats_row(caveat: Caveat, report: Check) -> bool:

@@ -313,6 +313,13 @@ class ShownPatch(Struct, frozen=True):
     lines: Sequence[str]
 
 
+class CompactForm(Struct, frozen=True):
+    """An overview's `table` in fewer rows, and the `blocks` that keep what it leaves out."""
+
+    table: Table
+    blocks: Sequence[Block] = ()
+
+
 class ReportDocument(Struct, frozen=True):
     """A report laid out for reading.
 
@@ -332,6 +339,8 @@ class ReportDocument(Struct, frozen=True):
         max_characters: The size at which Markdown leaves out the remaining blocks, if any.
         diagnostic: The evidence, next steps and doubts that follow the verdict.
         screen_blocks: The command's own tables, which the default terminal view shows in place of `blocks`.
+        compact_forms: What that view shows, in order of preference, if an overview's table makes it too tall.
+        wide_pointer: What the footer of that view says that `-o wide` has.
         prefers_tables: Whether those tables are the answer, so that a full screen only counts the further findings.
         is_tall: Whether even a plain yes may take more than one screen, so that it can name every node.
         fact_count: How many of the first `blocks` are the facts behind the headline.
@@ -356,6 +365,8 @@ class ReportDocument(Struct, frozen=True):
     max_characters: int | None = None
     diagnostic: Diagnostic | None = None
     screen_blocks: Sequence[Block] | None = None
+    compact_forms: Sequence[CompactForm] = ()
+    wide_pointer: str = "More"
     prefers_tables: bool = False
     fact_count: int = 0
     is_index: bool = False

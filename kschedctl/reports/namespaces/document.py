@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
+from typing import Final
 
 from kschedctl.objects.text.units import format_sums, format_total
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.layout.charts import Chart, StackedBars
-from kschedctl.reports.layout.document import Block, DocumentContext, FactList, KeyFigure, ReportDocument
+from kschedctl.reports.layout.document import Block, CompactForm, DocumentContext, FactList, KeyFigure, ReportDocument
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.namespaces.model import NamespaceCapacity, QuotaPromise
 from kschedctl.reports.namespaces.subject import namespaces_subject
 from kschedctl.reports.namespaces.table import (
+    compact_tables,
     full_table,
     quota_table,
     shown_resource,
@@ -22,6 +24,8 @@ from kschedctl.reports.namespaces.table import (
 from kschedctl.reports.wording.header import already_pending_facts, header_line
 from kschedctl.reports.wording.money import Money
 from kschedctl.reports.wording.sentences import join_names
+
+_CHARTED_NAMESPACES: Final = 20
 
 
 def documents(reports: Iterable[NamespaceCapacity], context: DocumentContext) -> Iterator[ReportDocument]:
@@ -34,6 +38,8 @@ def documents(reports: Iterable[NamespaceCapacity], context: DocumentContext) ->
             key_figures=list(_key_figures(report)),
             blocks=list(_details(report)),
             screen_blocks=[],
+            compact_forms=[] if report.unfit_workloads else list(map(CompactForm, compact_tables(report))),
+            prefers_tables=not report.unfit_workloads,
         )
         yield with_diagnostic(document, namespaces_subject(report), Answer.of(report), context)
 
@@ -48,10 +54,8 @@ def _details(report: NamespaceCapacity) -> Iterator[Block]:
         [*(("promised", _promise_text(promise)) for promise in report.promises), *_rules(report)]
     )
     yield FactList.from_pairs(already_pending_facts(report.cluster))
-    shown = shown_resource(report)
-    has_folded_rows = sum(line.use is not None for line in summary_lines(report)) < len(report.namespaces)
-    for resource in dict.fromkeys((shown, "cpu", "memory")):
-        if resource != shown or has_folded_rows:
+    for resource in ("cpu", "memory"):
+        if resource != shown_resource(report):
             yield full_table(report, resource)
     if any(use.quotas for use in report.namespaces):
         yield quota_table(report)
@@ -94,7 +98,7 @@ def _key_figures(report: NamespaceCapacity) -> Iterator[KeyFigure]:
 
 def _charts(report: NamespaceCapacity) -> list[Chart]:
     """Chart who pays the bill, or without prices, who requests the most."""
-    lines = summary_lines(report)
+    lines = summary_lines(report, _CHARTED_NAMESPACES)
     if bill := report.bill:
         money = Money(bill.currency)
         lines.sort(key=lambda line: (line.use is None, -line.cost if line.use else 0))

@@ -8,7 +8,7 @@ from kschedctl.objects.text.phrases import plural
 from kschedctl.objects.text.units import format_sums, format_total
 from kschedctl.reports.diagnostic.subject import OverviewForm, ScreenSubject
 from kschedctl.reports.namespaces.model import NamespaceCapacity, QuotaPromise
-from kschedctl.reports.namespaces.table import is_nearly_full, ranked_namespaces, summary_table
+from kschedctl.reports.namespaces.table import is_nearly_full, leading_table, ranked_namespaces
 from kschedctl.reports.wording.money import unpriced_text
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.reports.wording.set_aside import SetAside, set_aside_sentences
@@ -27,7 +27,7 @@ def namespaces_subject(report: NamespaceCapacity) -> ScreenSubject:
         evidence=list(_sentences(report)),
         warnings=list(_warnings(report)),
         is_qualified=needs_attention or any(promise.exceeds_free for promise in report.promises),
-        overview=OverviewForm(table=summary_table(report)),
+        overview=OverviewForm(table=leading_table(report)),
     )
 
 

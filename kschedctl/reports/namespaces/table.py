@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
+from itertools import accumulate
 from typing import Final
 
 from msgspec import Struct
@@ -19,7 +20,10 @@ from kschedctl.reports.namespaces.model import NamespaceCapacity, NamespaceUse, 
 from kschedctl.reports.wording.money import Money
 from kschedctl.whatif.growth.pools import HIGH_SHARE
 
-_NAMED_ROWS: Final = 7
+_MAX_NAMED_ROWS: Final = 12
+_MIN_NAMED_ROWS: Final = 3
+_MAX_OTHERS_LENGTH: Final = 205
+"""The characters that fit three rows of a terminal, with a lead and a count."""
 _ROWS_FOR_QUOTAS: Final = 4
 """The other rows go to the largest namespaces, however many have a quota."""
 _SOON_MONTHS: Final = 3
@@ -45,25 +49,55 @@ def shown_resource(report: NamespaceCapacity) -> str:
 
 def ranked_namespaces(report: NamespaceCapacity) -> list[NamespaceUse]:
     """Return those that were asked for, then the fullest quotas, and then the largest."""
-    resource = shown_resource(report)
-    by_size = sorted(report.namespaces, key=lambda use: (-(use.cost_per_month or 0), -use.requested.get(resource, 0)))
+    by_size = _largest_first(report.namespaces, shown_resource(report))
     by_quota = sorted((use for use in by_size if use.quotas), key=lambda use: -use.quotas[0].share)
     asked = [use for use in by_size if use.namespace in report.asked_namespaces]
     return list({use.namespace: use for use in (*asked, *by_quota[:_ROWS_FOR_QUOTAS], *by_size)}.values())
 
 
-def summary_lines(report: NamespaceCapacity) -> list[Line]:
+def summary_lines(report: NamespaceCapacity, named_rows: int) -> list[Line]:
     """Return the first namespaces, the sum of the others, and what belongs to none."""
     lines = list(map(_line, ranked_namespaces(report)))
-    if len(others := lines[_NAMED_ROWS:]) > 1:
-        lines[_NAMED_ROWS:] = [_sum(plural(len(others), "other"), others)]
+    if len(others := lines[named_rows:]) > 1:
+        lines[named_rows:] = [_sum(plural(len(others), "other"), others)]
     return [*lines, *_shared_lines(report)]
 
 
-def summary_table(report: NamespaceCapacity) -> Table:
-    """Tabulate the `summary_lines`. Every view keeps all rows, so that they add up to the total."""
-    notes = ["Costs are for nodes only. Idle is no saving: it includes room for failures."] if report.bill else []
-    return replace(_table(report, summary_lines(report), shown_resource(report)), notes=notes)
+def leading_table(report: NamespaceCapacity) -> Table:
+    """Tabulate every namespace, for the resource of the headline."""
+    return replace(full_table(report, shown_resource(report)), notes=_cost_notes(report))
+
+
+def compact_tables(report: NamespaceCapacity) -> list[Table]:
+    """Tabulate ever fewer namespaces. A note has the figure of the others, and the rows add up to the total."""
+    ranked = ranked_namespaces(report)
+    return [
+        replace(
+            _table(report, summary_lines(report, count), shown_resource(report)),
+            notes=[_others_text(report, ranked[count:]), *_cost_notes(report)],
+        )
+        for count in range(min(len(ranked) - 2, _MAX_NAMED_ROWS), _MIN_NAMED_ROWS - 1, -1)
+    ]
+
+
+def _cost_notes(report: NamespaceCapacity) -> list[str]:
+    return ["Costs are for nodes only. Idle is no saving: it includes room for failures."] if report.bill else []
+
+
+def _others_text(report: NamespaceCapacity, others: Sequence[NamespaceUse]) -> str:
+    """List the cost of the largest, or without prices their requests."""
+    resource = shown_resource(report)
+    entries = []
+    for use in _largest_first(others, resource):
+        cost = Money(report.bill.currency).cell(use.cost_per_month or 0) if report.bill else ""
+        entries.append(f"{use.namespace} {cost or _amount(resource, use.requested)}")
+    count = sum(length <= _MAX_OTHERS_LENGTH for length in accumulate(len(entry) + 2 for entry in entries)) or 1
+    rest = f", and {len(entries) - count} smaller" if entries[count:] else ""
+    return f"Others{'' if report.bill else f' ({_title(resource)})'}: {', '.join(entries[:count])}{rest}."
+
+
+def _largest_first(uses: Iterable[NamespaceUse], resource: str) -> list[NamespaceUse]:
+    return sorted(uses, key=lambda use: (-(use.cost_per_month or 0), -use.requested.get(resource, 0)))
 
 
 def full_table(report: NamespaceCapacity, resource: str) -> Table:

@@ -27,7 +27,7 @@ from kschedctl.reports.plan import replacement
 from kschedctl.reports.plan.any_plan import AnyPlan
 from kschedctl.reports.plan.bill import bill_chart, bill_figures, money_if_priced, money_of
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolReplacement
-from kschedctl.reports.plan.needs import needs_table
+from kschedctl.reports.plan.needs import TYPES_AND_ZONES, needs_table
 from kschedctl.reports.plan.pool_table import pool_table
 from kschedctl.reports.plan.pools import (
     coverage_sentences,
@@ -107,6 +107,7 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
         build_charts=lambda: [*_bill_charts(report), *_build_charts(report)],
         key_figures=[*plan_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=[*scale_up_blocks(report.cluster), *tables, *_detail_blocks(report)],
+        wide_pointer=TYPES_AND_ZONES if leads_with_needs(report) and not has_purchase_step(report) else "More",
         prefers_tables=subject.overview is not None,
         screen_blocks=[*screen_tables, FactList.from_pairs(_screen_rows(report))],
     )

@@ -13,6 +13,8 @@ from kschedctl.reports.plan.bill import Bill, money_of
 from kschedctl.reports.wording.money import per_month
 
 _MAX_FIXED_ROWS: Final = 10
+TYPES_AND_ZONES: Final = "Types and zones"
+"""What a table of needs leaves to `-o wide`."""
 
 
 class NeedReason(ReportObject, frozen=True, kw_only=True):

@@ -264,8 +264,6 @@ def _steps(report: NodePlan) -> Iterator[Advice]:
             instruction = purchase_instruction(report) if has_purchase_step(report) else "Add the nodes in the table"
             lacks_spare = any(pools_without_spare_node(report.pools)) and not any(report.survives.values())
             hints = ["For a spare node too, plan with --survive nodes=1."] if lacks_spare else []
-            if leads_with_needs(report) and not has_purchase_step(report):
-                hints.insert(0, "-o wide has their types and zones.")
             yield Advice(instruction, price=hints)
         if not report.nodes and any(pools_without_spare_node(report.pools)):
             command = follow_up_command(["check"], report.cluster, has_changes=True)

@@ -64,7 +64,7 @@ def rival_text(rival: PoolOption | None) -> str:
     if not rival.fits:
         return f"{rival.node_type} does not fit ({rival.limited_by})"
     nodes = plural(rival.count, f"{rival.node_type} node")
-    return f"{nodes} would be a risk ({rival.uncertain})" if rival.uncertain else f"it would take {nodes}"
+    return f"{nodes} would be a risk ({rival.uncertain})" if rival.uncertain else f"{nodes} would save nothing"
 
 
 def _move_step(move: NodePlan) -> SavingStep:
@@ -111,7 +111,7 @@ def _pools(
     for move in moves:
         assert move.replacement is not None
         best = move.replacement.options[0]
-        limit = f"no fewer nodes ({best.limited_by})" if best.limited_by else ""
+        limit = f"fewer nodes fail ({best.limited_by})" if best.limited_by else ""
         yield PoolAtLimit(pool=move.replacement.pool, why_same_type="", why_not_fewer=limit)
     limits = {pool.name: str(pool.limit) for pool in pool_changes(removals, max_detailed=0)}
     for pool, reason in why_same_type.items():

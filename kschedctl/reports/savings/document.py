@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -13,7 +14,7 @@ from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject
 from kschedctl.reports.layout.advice import Advice
 from kschedctl.reports.layout.charts import Chart
-from kschedctl.reports.layout.document import DocumentContext, FactList, ReportDocument, Section, TextLines
+from kschedctl.reports.layout.document import DocumentContext, FactList, KeyFigure, ReportDocument, Section, TextLines
 from kschedctl.reports.layout.output_media import UNLIMITED
 from kschedctl.reports.layout.table import Cell, CellKind, Column, Row, Table, TonedCell
 from kschedctl.reports.layout.tone import Tone
@@ -25,6 +26,8 @@ from kschedctl.reports.wording.money import unpriced_text
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.reports.wording.set_aside import set_aside_facts
 
+_MONTHS_PER_YEAR: Final = 12
+
 
 def documents(reports: Iterable[Savings], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
@@ -32,14 +35,16 @@ def documents(reports: Iterable[Savings], context: DocumentContext) -> Iterator[
 
 
 def _document(report: Savings, context: DocumentContext) -> ReportDocument:
-    limits = [_limits_table(report)] if report.steps and report.pools else []
+    has_limits = bool(report.steps and report.pools)
+    limits = [_limits_by_measure(report)] if has_limits else []
     report_document = ReportDocument(
         header_line=header_line(report, context.now),
         changes=report.changes,
         build_charts=lambda: _charts(report),
-        key_figures=bill_figures(report.bill),
+        key_figures=[*bill_figures(report.bill), *_yearly_figures(report)],
         blocks=[*limits, FactList.from_pairs(_fact_rows(report)), *_node_sections(report)],
-        screen_blocks=limits,
+        screen_blocks=[_limits_table(report)] if has_limits else [],
+        wide_pointer="Node names" if report.steps else "More",
         prefers_tables=True,
         fact_count=len(limits),
     )
@@ -102,6 +107,19 @@ def _limits_table(report: Savings) -> Table:
     return Table([Column("pool"), Column("why no further saving" if report.steps else "why no saving")], rows, "row")
 
 
+def _limits_by_measure(report: Savings) -> Table:
+    """Give each half of a reason its column, which takes more width than a terminal has."""
+    columns = [Column("pool"), Column("why no other type"), Column("why no further removal")]
+    rows = [Row([pool.pool, pool.why_same_type or "-", pool.why_not_fewer or "-"]) for pool in report.pools]
+    return Table(columns, rows, "pool", UNLIMITED)
+
+
+def _yearly_figures(report: Savings) -> Iterator[KeyFigure]:
+    if report.steps:
+        saving = money_of(report.bill).text(-_MONTHS_PER_YEAR * report.bill.monthly_change)
+        yield KeyFigure("Saved per year", saving, Tone.YES)
+
+
 def _warnings(report: Savings) -> Iterator[str]:
     for number, step in enumerate(report.steps, 1):
         for sentence in step.gives_up:
@@ -124,9 +142,9 @@ def _next_step(report: Savings) -> Advice:
         instruction = f"Add the new nodes of pool {first.pool}, cordon the old ones, then drain them one at a time"
         price = [f"That moves {plural(first.moved, 'pod')}."]
     else:
-        instruction = "Cordon the nodes that -o wide lists, then drain them one at a time"
+        instruction = "Cordon the nodes to remove, then drain them one at a time"
         if first.remove[-1].round > 1:
-            instruction = "In each round that -o wide lists, cordon its nodes, then drain them one at a time"
+            instruction = "In each round, cordon its nodes, then drain them one at a time"
         price = [f"That moves {plural(first.moved, 'pod')}."]
     if later:
         price.append("Before each further step, run this again on a new snapshot.")

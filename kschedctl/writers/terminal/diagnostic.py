@@ -132,7 +132,7 @@ def _statements(diagnostic: Diagnostic, limits: ScreenLimits) -> Iterator[Paragr
 
 
 def _counts(diagnostic: Diagnostic) -> Iterator[Paragraph]:
-    labeled = paragraphs.labeled_statements(diagnostic)
+    labeled = paragraphs.labeled_statements(replace(diagnostic, other_causes=diagnostic.unlisted_causes))
     if counts := [plural(len(statements), f"more {_NOUNS[label]}") for label, statements in labeled if statements]:
         yield Paragraph(f"{', '.join(counts)}, see -o wide")
 

@@ -179,11 +179,28 @@ def _on_one_screen(document: ReportDocument, display: DisplayOptions) -> str:
     if document.diagnostic is not None and document.diagnostic.lists_all_steps:
         return render_to_string(_screen_parts(document, display, _LIMITS[0]), display)
     standard = replace(display, width=max(display.width, SCREEN_WIDTH))
+    document = _in_fitting_form(document, standard)
     for limits in _limits_to_try(document, standard):
         text = render_to_string(_screen_parts(document, standard, limits), standard)
         if _height(text, standard) <= _max_height(document):
             break
     return text if standard == display else render_to_string(_screen_parts(document, display, limits), display)
+
+
+def _in_fitting_form(document: ReportDocument, display: DisplayOptions) -> ReportDocument:
+    """Prefer a compact table to a list that is cut, which could hide a doubt."""
+    fitting = document
+    for form in document.compact_forms:
+        text = render_to_string(_screen_parts(fitting, display, _LIMITS[0]), display)
+        if _height(text, display) <= _max_height(document):
+            break
+        assert document.diagnostic is not None
+        fitting = replace(
+            document,
+            diagnostic=replace(document.diagnostic, table=form.table),
+            screen_blocks=[*form.blocks, *(document.screen_blocks or ())],
+        )
+    return fitting
 
 
 def _max_height(document: ReportDocument) -> int:
@@ -197,7 +214,7 @@ def _may_count_notes(document: ReportDocument) -> bool:
     diagnostic = document.diagnostic
     if diagnostic is None or diagnostic.table is None:
         return False
-    return document.prefers_tables and not (diagnostic.doubts or diagnostic.other_causes)
+    return document.prefers_tables and not (diagnostic.doubts or diagnostic.unlisted_causes)
 
 
 def _height(text: str, display: DisplayOptions) -> int:
@@ -247,7 +264,8 @@ def _screen_parts(document: ReportDocument, display: DisplayOptions, limits: Scr
     if len(changes) > 1 and len("; ".join(changes)) > _MAX_CHANGES_LINES * width:
         changes = [plural(len(changes), "change")]
     # Commands and -o wide have the full node names, so the one row of the footer need not explain the short ones.
-    yield from _footer(replace(document, node_suffix=""), changes, "More: -o wide" if document.header_line else "")
+    pointer = f"{document.wide_pointer}: -o wide" if document.header_line else ""
+    yield from _footer(replace(document, node_suffix=""), changes, pointer)
 
 
 def _around_tables(diagnostic: Diagnostic, tone: Tone) -> tuple[Diagnostic, Diagnostic]:

@@ -1,5 +1,6 @@
 """The totals by namespace agree with plain arithmetic, and an input that may lack their kinds gets no yes."""
 
+import re
 from collections import Counter
 from itertools import combinations
 from math import floor, log
@@ -238,4 +239,19 @@ def test_many_namespaces_fit_one_screen_and_the_asked_one_is_named():
     screen = cli.run(*BY_NAMESPACE.split(), "-n", "t29", "--catalogue", "prices.json", "-c", "cluster.json").stdout
 
     assert len(screen.splitlines()) <= 24
-    assert all(f"\n  {row} " in screen for row in ("t29", "23 others", "Idle", "Total"))
+    assert all(f"\n  {row} " in screen for row in ("t29", "Idle", "Total"))
+
+
+@pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
+@pytest.mark.parametrize("count", [3, 16])
+def test_every_format_has_the_cost_of_each_team(output, count):
+    teams = [obj for i in range(count) for obj in team(f"team-{i}", 100 + 10 * i, "g1")]
+    case = Case(f"{BY_NAMESPACE} --catalogue prices.json", [*NODES, *teams], prices=catalogue("g1"))
+    uses = case.report()["namespaces"]
+
+    text = cli.run(*case.arguments, "-o", output).stdout
+
+    words = re.findall(r"[\w-]+", text)
+    for use in uses:
+        assert str(use["costPerMonth"]) in words[words.index(use["namespace"]) :][:40]
+    assert output != "table" or len(text.splitlines()) <= 24

@@ -1,6 +1,7 @@
 """`plan --rate` chains one plan for today and one for each quarter."""
 
 import random
+import re
 from math import ceil
 
 import pytest
@@ -46,6 +47,7 @@ def test_nodes_and_bills_agree_with_arithmetic(seed):
     sizes = {name: size for name, (size, *_) in pools.items()}
     assert report["bill"]["monthlyBefore"] == monthly(sizes)
     assert [(own["month"], own["untilMonth"]) for own in report["purchases"]] == [(0, 0), (0, 3), (3, months)]
+    bills = {}
     for purchase in report["purchases"]:
         factor = (1 + rate / 100) ** purchase["untilMonth"]
         assert purchase["growth"] == pytest.approx(100 * (factor - 1), abs=0.01)
@@ -55,7 +57,28 @@ def test_nodes_and_bills_agree_with_arithmetic(seed):
                 assert sum(entry["count"] for entry in entries if entry["pool"] == name) == added
             sizes[name] += added
         assert purchase["monthlyBill"] == monthly(sizes)
+        bills |= dict.fromkeys(range(purchase["month"], months), monthly(sizes))
+    assert report["total"] == {"cost": sum(bills.values()), "costWithout": months * report["bill"]["monthlyBefore"]}
     assert (report["verdict"], report["bill"]["monthlyAfter"]) == ("yes", monthly(sizes))
+
+
+def test_tall_calendar_hides_no_purchase():
+    objects, shapes = [], []
+    for name in ("web", "db", "ml"):
+        nodes = pool(name, 2)
+        objects += [*nodes, *spread(name, 2, nodes, 4000, only=name)]
+        shapes.append(own_type(name, 0.4))
+    report = budget("--rate 10% --months 3 --orders 1", objects, *shapes).report()
+    report["purchases"] += report["purchases"][1:] * 11  # as many quarters as a calendar can have
+    write_files(report=report)
+
+    screen, wide = (cli.run("view", "report.json", "-o", output).stdout for output in ("table", "wide"))
+
+    needs = [need for purchase in report["purchases"] for need in purchase["needs"]]
+    assert len(screen.splitlines()) <= 40 < len(needs) + 10
+    assert re.findall(r"(\d+) (web|db|ml)\b(?!/)", screen) == [(str(need["count"]), need["pool"]) for need in needs]
+    assert all(f"${report['total']['cost']:,}" in text for text in (screen, wide))
+    assert "-o wide" not in wide
 
 
 def test_quota_is_taken_to_be_raised_and_gets_a_date():

@@ -27,7 +27,7 @@ def stacked_bars(chart: StackedBars) -> Markup:
     for (label, series_values), caption in zip(chart.bars, captions, strict=True):
         segments = list(zip(chart.series_labels, colors, series_values, strict=True))
         row_elements += [element("span", label), _bar(segments, axis_max), element("span", caption)]
-    row_elements += [element("span"), x_axis(ticks(0, axis_max))]
+    row_elements += [element("span"), x_axis(ticks(0, axis_max, "{:,.10g}".format))]
     used_series_indexes = [
         index for index in range(len(chart.series_labels)) if any(values[index] for _, values in chart.bars)
     ]
