@@ -52,8 +52,9 @@ from kschedctl.reports.wording.set_aside import SetAside
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, LimitedPoolUsage, Violation
-from kschedctl.whatif.scenarios.impact import Demand, Impact, PoolTotals, WorkloadChange
+from kschedctl.whatif.scenarios.impact import Demand, Impact, PoolTotals, WorkloadChange, nodes_by_pool
 from kschedctl.whatif.scenarios.margins import LostMargin, is_too_large
+from kschedctl.whatif.scenarios.pool_counting import pool_counting
 from kschedctl.whatif.scenarios.scenario import Scenario
 
 _FAILED_TOPOLOGY_KEYS: Final[Mapping[tuple[str | int, ...], tuple[str, ...]]] = {
@@ -177,12 +178,18 @@ def change_impact(impact: Impact, margins: Iterable[LostMargin], manifest_set: M
         differences = {name: abs(after.get(name, 0) - before.get(name, 0)) for name in (*before, *after)}
         return max((amount / (allocatable.get(name) or 1) for name, amount in differences.items()), default=0)
 
+    nodes = nodes_by_pool(impact.after)
     return ChangeImpact(
         workloads=[
             _changed_workload(change, impact)
             for change in sorted(impact.workloads, key=share_of_cluster, reverse=True)
         ],
-        pools=[ChangedPool(name, *map(_pool_requests, usages)) for name, usages in impact.pools.items()],
+        pools=[
+            ChangedPool(
+                name, _pool_requests(before), _pool_requests(after), pool_counting(impact.after, nodes.get(name, ()))
+            )
+            for name, (before, after) in impact.pools.items()
+        ],
         lost_margins=[
             Margin(margin.kind, margin.message, SourcePlace.of(place) if place else None, margin.domain, margin.effect)
             for margin in margins
@@ -267,7 +274,12 @@ def _expectation_report(
 
 def _checked_pool(pool: LimitedPoolUsage) -> CheckedPool:
     checked = CheckedPool(
-        pool.group.pool, list(pool.nodes), pool.resource, pool.usage.requested, pool.usage.allocatable
+        pool.group.pool,
+        list(pool.nodes),
+        pool.resource,
+        pool.usage.requested,
+        pool.usage.allocatable,
+        counting=pool.counting,
     )
     if pool.before is None:
         return checked

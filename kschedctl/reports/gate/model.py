@@ -28,6 +28,7 @@ from kschedctl.reports.model import (
 from kschedctl.reports.simulate.model import Simulation, placement_figures
 from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.whatif.scenarios.check_results import LossChange
+from kschedctl.whatif.scenarios.pool_counting import PoolCounting
 from kschedctl.whatif.scenarios.rule_ids import RuleName
 
 
@@ -68,6 +69,9 @@ class CheckedGrowth(ReportObject, frozen=True):
     name: Annotated[str, doc("The growth in words, such as `20% growth`.")] = "the growth"
 
 
+_COUNTING_DOC = doc("What its figures count, unlike those of `capacity`. Null before 0.17.")
+
+
 class CheckedPool(ReportObject, frozen=True):
     """A node pool that the expectation `maxUtilization` has measured."""
 
@@ -78,6 +82,7 @@ class CheckedPool(ReportObject, frozen=True):
     allocatable: Annotated[int, doc("In the same unit.")]
     requested_before: Annotated[int | None, doc("The requests without the change. Null if not compared.")] = None
     allocatable_before: Annotated[int | None, doc("The allocatable amount without the change.")] = None
+    counting: Annotated[PoolCounting | None, _COUNTING_DOC] = None
 
 
 class Expectation(ReportObject, frozen=True):
@@ -143,6 +148,7 @@ class ChangedPool(ReportObject, frozen=True):
     name: Annotated[str, doc("The value of its pool label. Empty for the nodes that have none.")]
     before: Annotated[PoolRequests, doc("Without the change.")]
     after: Annotated[PoolRequests, doc("With the change.")]
+    counting: Annotated[PoolCounting | None, _COUNTING_DOC] = None
 
 
 class Margin(ReportObject, frozen=True):

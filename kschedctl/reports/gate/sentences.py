@@ -7,6 +7,7 @@ from typing import Final
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.text.phrases import format_names, join_with_or, plural
+from kschedctl.objects.text.units import format_sum
 from kschedctl.reports.drain.upgrade_document import WITHOUT_SURGE_SETTING
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.layout.tone import Tone
@@ -22,11 +23,14 @@ from kschedctl.sources.files.content import KUSTOMIZE_PREFIX, RENDERED_PREFIX
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.growth.pools import share_text
 from kschedctl.whatif.scenarios.max_utilization import percent_text, pool_phrase
+from kschedctl.whatif.scenarios.pool_counting import PoolCounting
 from kschedctl.whatif.scenarios.registry import expectation_types
 
 NO_EFFECT: Final = "This change does not affect scheduling"
 
 NOT_CHECKED = "not checked"
+_VISIBLE_SHARE: Final = 0.005
+"""A smaller share of a pool is lost when `capacity` rounds."""
 _PLAIN_PHRASES: Final = {
     " (Node objects deleted)": ", if lost nodes leave the cluster",
     " (nodes unreachable)": ", if lost nodes stay NotReady",
@@ -161,6 +165,28 @@ def coverage_sentences(scenario: ScenarioResult) -> Iterator[str]:
             f"More nodes cannot help the pods of {full_names(pinned)}, which cannot move. "
             f"To test only the other pods, add {setting}."
         )
+
+
+def counting_sentences(scenario: ScenarioResult) -> Iterator[str]:
+    """Say why `capacity` has another figure for a pool that the screen shows, if the change is not the reason."""
+    shown: dict[str, tuple[PoolCounting, str, int]] = {}
+    stated = (expectation for expectation in scenario.expectations if scenario.passed or not expectation.passed)
+    for checked in (pool for expectation in stated for pool in expectation.pools[:1]):
+        if checked.name and checked.counting:
+            shown.setdefault(checked.name, (checked.counting, checked.resource, checked.allocatable))
+    for changed in scenario.impact.pools if scenario.impact and scenario.passed else ():
+        if changed.name and changed.counting:
+            shown.setdefault(changed.name, (changed.counting, "cpu", changed.after.allocatable.get("cpu", 0)))
+    amounts, cron_jobs = [], set[str]()
+    for name, (counting, resource, allocatable) in shown.items():
+        if (amount := counting.run_requests.get(resource, 0)) > _VISIBLE_SHARE * allocatable:
+            amounts.append(f"{format_sum(resource, amount)} {resource} in pool {name}")
+            cron_jobs.update(counting.cron_jobs)
+    if amounts:
+        runs = f"CronJob{'s' * (len(cron_jobs) > 1)} {format_names(sorted(cron_jobs), 1)}"
+        yield f"Unlike capacity, this counts a run of {runs}: {format_names(amounts, 2)}."
+    if split := [name for name, (counting, _, _) in shown.items() if counting.is_split]:
+        yield f"Unlike capacity, this counts all parts of pool {format_names(split, 2)} together."
 
 
 def met_title(expectation: Expectation) -> str:

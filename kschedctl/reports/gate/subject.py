@@ -225,6 +225,7 @@ def _warnings(scenario: ScenarioResult) -> Iterator[str]:
         return
     yield from lost_pod_warnings(simulation)
     yield from sentences.coverage_sentences(scenario)
+    yield from sentences.counting_sentences(scenario)
     margins = [as_sentence(text) for _, text in sentences.margin_rows(scenario)]
     if margins and not scenario.passed:
         yield f"The cluster also loses {sentences.lost_margins_text([scenario])}."

@@ -73,14 +73,15 @@ def _group_members(nodes: list[Node], name: str) -> list[Node]:
     return list(filter(GroupMatcher([name]).group_for_node, nodes))
 
 
-def pool_rows(cluster: ClusterState) -> list[tuple[str, list[int]]]:
+def pool_rows(cluster: ClusterState, among: Iterable[int] | None = None) -> list[tuple[str, list[int]]]:
     """Return each set of nodes that the same ordinary pods can use, with its name. Both are sorted by name."""
     row_of = cluster.nodes.row_of
 
     def pods_on(node: Node) -> list[AdmittedPod]:
         return [cluster.pods.records[pod].pod for pod in cluster.usage.pods[row_of[node.name]]]
 
-    nodes = [node for row, node in enumerate(cluster.nodes.objects) if cluster.present.mask[row]]
+    rows = range(len(cluster.nodes.objects)) if among is None else among
+    nodes = [cluster.nodes.objects[row] for row in rows if cluster.present.mask[row]]
     return sorted((name, [row_of[node.name] for node in part]) for name, part in _pool_parts(nodes, pods_on))
 
 

@@ -19,6 +19,7 @@ from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, LimitedPoolUsage, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.headroom import falls_short, shortfall_advice
+from kschedctl.whatif.scenarios.pool_counting import pool_counting
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.release_pools import release_pools
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
@@ -149,7 +150,9 @@ def _fullest_first(
     for group, nodes in pools.items():
         usage = result.utilization_after.total(set(nodes)).get(resource)
         if usage and usage.allocatable:
-            usages.append(LimitedPoolUsage(group, nodes, resource, usage, limit))
+            usages.append(
+                LimitedPoolUsage(group, nodes, resource, usage, limit, counting=pool_counting(result, nodes))
+            )
     return sorted(usages, key=lambda pool: (-pool.usage.requested_fraction, pool.nodes))
 
 
