@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from math import ceil
-from typing import NamedTuple
+
+from msgspec import Struct
 
 from kschedctl.control_plane.scheduler.volumes.attachments import may_attach
 from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
@@ -24,7 +25,7 @@ from kschedctl.whatif.replica_nodes import ReplicaNodes
 from kschedctl.whatif.simulate import SimulationResult
 
 
-class VolumeExcess(NamedTuple):
+class VolumeExcess(Struct, frozen=True):
     """A `node` that gets `count` volumes of a `driver`, although it may attach only `limit`."""
 
     node: str
