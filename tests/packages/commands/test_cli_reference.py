@@ -20,7 +20,13 @@ INTRODUCTION = f"""# Command reference
 `kschedctl COMMAND --help` prints the common options with examples, and `--help-all` all options.
 Options that several commands accept are listed once, under
 [Shared options](#shared-options). These may also precede a command that accepts them:
-{", ".join(f"`{name}`" for name in GLOBAL_OPTIONS)}."""
+{", ".join(f"`{name}`" for name in GLOBAL_OPTIONS)}.
+
+No command modifies the real cluster. Exit code 2 means an uncertain result or an error, unless stated otherwise."""
+USUAL_USERS = "the analyses and `sweep`, `mcp`"
+# Each help text must stand alone, but the page states these once.
+SAID_IN_GENERAL = re.compile(r", 2 uncertain or error(?=\.)| The real cluster is never modified\.")
+FORMATS = re.compile(r"Output format\. One of ([a-z, ]+)\.")
 
 
 def commands_of(group, prefix=""):
@@ -46,13 +52,21 @@ def link(heading):
     return f"[{heading}](#{re.sub(r'[^a-z -]', '', heading.lower()).replace(' ', '-')})"
 
 
+def option_entry(name, text):
+    """List the formats as any other option lists its choices."""
+    text = " ".join(text.split())
+    if formats := FORMATS.match(text):
+        name, text = name.replace("FORMAT", formats[1].replace(", ", "|")), FORMATS.sub("Output format.", text)
+    return f"- `{name}`: {escaped(text)}"
+
+
 def option_list(rows):
-    return "\n".join(f"- `{name}`: {escaped(text)}" for name, text in rows)
+    return "\n".join(option_entry(name, text) for name, text in rows)
 
 
 def paragraphs_of(command):
     paragraphs = inspect.cleandoc(command.help).split("\n\n")
-    return [escaped(paragraph) for paragraph in paragraphs]
+    return [SAID_IN_GENERAL.sub("", escaped(paragraph)) for paragraph in paragraphs]
 
 
 def listed(names):
@@ -90,12 +104,17 @@ def reference():
     blocks = [INTRODUCTION, f"Commands: {', '.join(map(link, commands))}."]
     for name, command in commands.items():
         blocks += command_section(name, command, shared)
-    blocks += ["## Shared options", f"The analyses are {listed(ANALYSES)}."]
+    blocks += [
+        "## Shared options",
+        f"The analyses are {listed(ANALYSES)}. A list that names no commands is for {USUAL_USERS}.",
+    ]
     groups = defaultdict(lambda: defaultdict(list))
     for row, heading in shared.items():
         groups[heading][audience(users[row])].append(row)
     for heading, rows_by_users in groups.items():
         blocks.append(f"### {heading}")
+        if rows := rows_by_users.pop(USUAL_USERS, None):
+            blocks.append(option_list(rows))
         for names, rows in rows_by_users.items():
             blocks += [f"For {names}:", option_list(rows)]
     return "\n\n".join(blocks) + "\n"
