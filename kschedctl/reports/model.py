@@ -18,8 +18,8 @@ from kschedctl.objects.reporting.report_object import Setting as Setting
 from kschedctl.objects.reporting.report_object import doc as doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_facts import WorkloadFacts
-from kschedctl.reports.trial_report import TrialReport
 from kschedctl.sources.snapshots.completeness import PARTIAL_INPUT
+from kschedctl.whatif.trial_record import TrialReport
 
 API_VERSION: Final = "kschedctl.dev/v1alpha1"
 

@@ -7,10 +7,11 @@ of a change comes from it.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Literal, NamedTuple
+from typing import Annotated, Literal, NamedTuple
 
 from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.reporting.report_object import ReportObject, doc
 from kschedctl.objects.reporting.wording import Wording
 from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod, workload_reason
 
@@ -60,6 +61,40 @@ class TrialRecord(NamedTuple):
         """Add what a further test has shown: some causes, and workloads that stay blocked for any."""
         known = self._replace(remaining=self.remaining.union(causes))
         return self._replace(remaining=known.remaining.union(map(TrialCause, set(workloads) - known.blocked)))
+
+
+class CauseReport(ReportObject, frozen=True):
+    """What blocks one revision of a workload."""
+
+    workload: Annotated[str, doc("Namespace/Kind/name.")]
+    revision: Annotated[
+        Revision, doc("`deployed` for pods of the input and their replacements, else `new`. Empty if unknown.")
+    ] = ""
+    code: Annotated[str, doc("The cause's code, or `unschedulable` if it was not diagnosed. Empty if unknown.")] = ""
+
+
+class TrialReport(ReportObject, frozen=True):
+    """What a change does to the causes that it is for."""
+
+    cleared: Annotated[tuple[CauseReport, ...], doc("The causes that are gone with it.")] = ()
+    remaining: Annotated[tuple[CauseReport, ...], doc("The causes with it, including those that it uncovers.")] = ()
+
+    @classmethod
+    def of(cls, record: TrialRecord) -> TrialReport:
+        """Report a record."""
+        return cls(_reports(record.cleared), _reports(record.remaining))
+
+    def has_other_cause(self, workload: str) -> bool:
+        """Return whether a workload is rid of its causes, and is blocked by another kind."""
+        cleared, remaining = (
+            {cause.code for cause in causes if cause.workload == workload} for causes in (self.cleared, self.remaining)
+        )
+        return bool(cleared) and "" not in cleared | remaining and cleared.isdisjoint(remaining)
+
+
+def _reports(causes: Iterable[TrialCause]) -> tuple[CauseReport, ...]:
+    rows = {(str(cause.workload), cause.revision, str(cause.code)) for cause in causes if cause.workload}
+    return tuple(CauseReport(*row) for row in sorted(rows))
 
 
 def revision_of(pod: TrackedPod) -> Revision:

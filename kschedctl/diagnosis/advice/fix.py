@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
-from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.diagnosis.causes.steps.candidate import pod_patches
 from kschedctl.diagnosis.causes.steps.candidate_fix import Verification, joined_instructions
 from kschedctl.diagnosis.causes.steps.description import highest_risk
@@ -111,11 +110,6 @@ class Fix(Struct, frozen=True):
     def text(self) -> str:
         """The steps as one instruction."""
         return joined_instructions([step.text for step in self.steps])
-
-    @property
-    def helps(self) -> frozenset[WorkloadKey]:
-        """The workloads that are blocked without the fix, and not with it."""
-        return self.record.helped
 
     @property
     def kinds(self) -> list[FixKind]:

@@ -56,7 +56,7 @@ from kschedctl.whatif.scenarios.baseline import blocking_reasons
 from kschedctl.whatif.scenarios.headroom import missing_capacity
 from kschedctl.whatif.scenarios.values import PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.whatif.trial_record import TrialCause, causes_of_pods
+from kschedctl.whatif.trial_record import TrialCause, TrialRecord, causes_of_pods
 
 
 class PodToFix(Struct, frozen=True):
@@ -322,28 +322,22 @@ class Failures(Struct, frozen=True, dict=True):
     @cached_property
     def blocked(self) -> frozenset[WorkloadKey]:
         """The workloads that lack pods, or whose rollout or eviction does not finish."""
-        return frozenset(pod.workload for pod in self.pods).union(self._other_causes)
-
-    @property
-    def causes(self) -> frozenset[TrialCause]:
-        """What blocks those workloads. A rollout that lacks pods is stuck only because of them."""
-        with_pods = {pod.workload for pod in self.pods}
-        return causes_of_pods(self.pods).union(
-            cause for key, cause in self._other_causes.items() if key not in with_pods or cause.revision != "new"
-        )
+        return TrialRecord(remaining=self.causes).blocked
 
     @cached_property
-    def _other_causes(self) -> dict[WorkloadKey, TrialCause]:
-        causes: list[TrialCause] = []
+    def causes(self) -> frozenset[TrialCause]:
+        """What blocks those workloads. A rollout that lacks pods is stuck only because of them."""
+        causes = set(causes_of_pods(self.pods))
         for _, result in self.failing:
-            causes += (TrialCause(each.workload, "new", BlockCode.ROLLOUT_STUCK) for each in result.stuck_rollouts)
+            stuck = {rollout.workload for rollout in result.stuck_rollouts} - {pod.workload for pod in self.pods}
+            causes.update(TrialCause(key, "new", BlockCode.ROLLOUT_STUCK) for key in stuck)
             if isinstance(result, DrainSimulation):
-                causes += (TrialCause(pod.workload, "deployed", "returns-to-node") for pod in result.returning_pods)
-                for pod in result.pdb_blocked_pods:
-                    causes.append(TrialCause(pod.workload, "deployed", BlockCode.DISRUPTION_BUDGET))
+                by_pdb = BlockCode.DISRUPTION_BUDGET
+                causes.update(TrialCause(pod.workload, "deployed", by_pdb) for pod in result.pdb_blocked_pods)
+                causes.update(TrialCause(pod.workload, "deployed", "returns-to-node") for pod in result.returning_pods)
             if isinstance(result, GrowthTrial):
-                causes += (TrialCause(key, "deployed", reason.code) for key, reason in result.unscaled.items())
-        return {cause.workload: cause for cause in causes if cause.workload}
+                causes.update(TrialCause(key, "deployed", reason.code) for key, reason in result.unscaled.items())
+        return frozenset(causes)
 
     @cached_property
     def closed_nodes(self) -> set[str]:

@@ -68,7 +68,7 @@ def find_check_fixes(
     count = min(_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE, len(open_groups))
     fixes_by_group: _FixesByGroup = {}
     unpatched: _FixesByGroup = {}
-    advice: list[AdviceResults] = []
+    advice = AdviceResults()
     shared = _fixes_for_all_pools(risks, open_groups, first.group)
     for index in dict.fromkeys([first.group, *range(count)]):
         if index not in shared and any(fixes_by_group.values()) and current_budget().cuts_search():
@@ -78,7 +78,7 @@ def find_check_fixes(
         fixes = [fix for fix in fixes if not fix.lacks_patch]
         if is_small and not fixes:
             results = _advice_results(report, index, advice, risks, check_with)
-            advice.append(results)
+            advice = AdviceResults([*advice.results, *results.results])
             fixes = results.fixes
         fixes_by_group[index] = fixes
         if only_first_step and not _may_all_merge(report, fixes_by_group):
@@ -156,7 +156,7 @@ def _parts_to_combine(report: Check, fixes_by_group: _FixesByGroup, *, only_firs
 
 
 def _advice_results(
-    report: Check, group: int, earlier: Sequence[AdviceResults], risks: ClusterRisks, check_with: CheckWith
+    report: Check, group: int, earlier: AdviceResults, risks: ClusterRisks, check_with: CheckWith
 ) -> AdviceResults:
     """Test the advice for a group. Its workloads must come back after its events, and no other may get stuck."""
     own_risks = [advised_risk(risk, earlier) for risk in report.risks if risk.group == group and risk.is_open]

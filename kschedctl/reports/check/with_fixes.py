@@ -21,25 +21,20 @@ class CheckFixes(Struct, frozen=True, kw_only=True):
         fixes: The fixes of the whole report.
         by_group: Those of each group that was searched. The group of the first step comes first.
         merge_keys: Groups with the same key become one, since they show different symptoms of one cause.
-        advice: The results of testing the advice of the groups that have no other fix, in the order of the tests.
+        advice: The results of testing the advice of the groups that have no other fix.
         notes: The changes that `--since` blames, and whether the search was cut.
     """
 
     fixes: Sequence[FixReport] = ()
     by_group: Mapping[int, Sequence[FixReport]] = {}
     merge_keys: Mapping[int, Hashable] = {}
-    advice: Sequence[AdviceResults] = ()
+    advice: AdviceResults = AdviceResults()
     notes: Sequence[Caveat] = ()
 
 
-def advised_risk(risk: WorkloadRisk, advice: Sequence[AdviceResults]) -> WorkloadRisk:
+def advised_risk(risk: WorkloadRisk, advice: AdviceResults) -> WorkloadRisk:
     """Return a risk with the advice that the tests support."""
-    cause = risk.cause
-    root = risk.root
-    for results in advice:
-        cause = results.revised(cause)
-        root = results.revised_root(root)
-    return replace(risk, cause=cause, root=root)
+    return replace(risk, cause=advice.revised(risk.cause), root=advice.revised_root(risk.root))
 
 
 def check_with_fixes(report: Check, found: CheckFixes) -> Check:
@@ -47,10 +42,8 @@ def check_with_fixes(report: Check, found: CheckFixes) -> Check:
     summary = with_caveats(report.cluster, *found.notes) if found.notes else report.cluster
     if not found.by_group:
         return replace(report, cluster=summary)
-    blocked = report.blocked_workloads
-    for results in found.advice:
-        summary = results.revised_summary(summary)
-        blocked = results.revised_entries(blocked)
+    summary = found.advice.revised_summary(summary)
+    blocked = found.advice.revised_entries(report.blocked_workloads)
 
     keys = [found.merge_keys.get(index, index) for index in range(len(report.groups))]
     first_step_group = next(iter(found.by_group))

@@ -178,20 +178,14 @@ def _answer_for_running_pods(answer: Answer) -> Answer:
 
 
 def _shown_fixes(report: Explanation) -> list[FixReport]:
-    return [*_searched_fixes(report), *(fix for fix in report.fixes if fix.is_workaround)]
-
-
-def _searched_fixes(report: Explanation) -> list[FixReport]:
     fixes = [fix for fix in report.pod_fixes or report.fixes if not fix.is_workaround]
-    if report.searched == "fully":
-        return fixes
-    if report.needs_preemption:
+    if report.needs_preemption and report.searched != "fully":
         fixes = [
             fix.reworded(f"To avoid the eviction, {lower_first(fix.steps[0].text)}") if len(fix.steps) == 1 else fix
             for fix in fixes
             if fix.placement and not fix.placement.preempts and set(fix.kinds).isdisjoint(_EVICTING_FIX_KINDS)
         ]
-    return fixes
+    return [*fixes, *(fix for fix in report.fixes if fix.is_workaround)]
 
 
 def _state(report: Explanation, entry: Blocked) -> str:

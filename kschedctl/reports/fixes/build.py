@@ -41,13 +41,13 @@ from kschedctl.reports.fixes.model import (
     FixStep,
     without_kind,
 )
-from kschedctl.reports.trial_report import TrialReport
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale
 from kschedctl.whatif.changes.immutable_patches import with_recreation
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.trial_record import TrialReport
 
 _MAX_SHARED_SETTINGS: Final = 6
 _KEPT_FIELD_SENTENCE: Final = "Only the live object has that field, so patch it before you deploy."
@@ -176,8 +176,8 @@ def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterat
     if Trait.CAPACITY in step.kind.traits and step.kind != FixKind.UNCORDON and not step.evidence:
         return
     settings = _evidence_settings(step) or _patched_settings(step, definitions)
-    is_for_all = len(fix.helps) == 1 or len(fix.steps) <= 1
-    workload_keys = step.workloads or (fix.helps if is_for_all else ())
+    is_for_all = len(fix.record.helped) == 1 or len(fix.steps) <= 1
+    workload_keys = step.workloads or (fix.record.helped if is_for_all else ())
     settings_by_workload = {named(key): list[Setting]() for key in sorted(workload_keys)}
     shared_settings = []
     for setting in settings:

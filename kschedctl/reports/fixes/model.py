@@ -13,7 +13,7 @@ from kschedctl.objects.reporting.loss import ChangeLoss
 from kschedctl.objects.reporting.proposal import Proposal
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, Setting, doc
 from kschedctl.objects.text.phrases import format_names, join_sentences
-from kschedctl.reports.trial_report import TrialReport
+from kschedctl.whatif.trial_record import TrialReport
 
 
 class FixChange(ReportObject, frozen=True, kw_only=True):

@@ -18,9 +18,9 @@ from kschedctl.reports.model import (
     ScaleUpReport,
     ScaleUpVerdict,
 )
-from kschedctl.reports.trial_report import TrialReport
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.trial_record import TrialReport
 
 
 def with_scale_up(

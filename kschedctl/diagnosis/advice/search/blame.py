@@ -69,7 +69,7 @@ class _Blame:
         if first.kind in (*MISTAKE_KINDS, FixKind.EDIT):
             return Bearing.REPAIR
         # Such a cause has a repair in words, which no change to another object replaces.
-        causes = ((key, cause) for key, cause in self._causes.items() if key in fix.helps)
+        causes = ((key, cause) for key, cause in self._causes.items() if key in fix.record.helped)
         if advised := [(key, cause) for key, cause in causes if cause.hint_comes_first]:
             objects = [_Field(field.owner) for key, cause in advised for field in _advised_fields(key, cause)]
             return Bearing.REPAIR if _overlap(changed, [*objects, *self._proven]) else Bearing.STOPGAP

@@ -46,7 +46,7 @@ def find_fixes(
     search = _Search(question, limits, costs)
     fixes = list(map(search.judge.fix, search.run()))
     # A step for one workload may help some of its replicas.
-    helpful = [fix for fix in fixes if fix.reach and (fix.helps or fix.candidates or not search.judge.blocked)]
+    helpful = [fix for fix in fixes if fix.reach and (fix.record.helped or fix.candidates or not search.judge.blocked)]
     judged = with_bearings([*helpful, *question.rivals], search.judge.causes, question.definitions)
     if best := ranked(judged, limits, costs):
         return [search.with_fewest_nodes(best[0]), *best[1:]]

@@ -56,7 +56,7 @@ class RepositorySteps:
             if self._wants_take_back(restated) and (take_back := self._take_back()):
                 restated = joined_fixes([*restated, take_back])
         patches = (fix for fix in restated if fix.file_patch and fix.risk != "disruptive")
-        correction = min(patches, key=self._steps.is_smaller_release, default=None)
+        correction = min(patches, key=lambda fix: Drawback.NO_EVIDENCE in fix.drawbacks, default=None)
         if correction and is_mistyped(self._fields, self._causes):
             judged = (with_drawback(fix, Drawback.LEAVES_CAUSE, fix is not correction) for fix in restated)
             restated = joined_fixes(judged)

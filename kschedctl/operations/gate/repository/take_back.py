@@ -25,11 +25,11 @@ from kschedctl.operations.gate.repository.rendered_fields import RenderedFields
 from kschedctl.reports.blocked import title_of
 from kschedctl.reports.fixes.model import FixChange, FixReport, FixStep, ManifestEdit
 from kschedctl.reports.model import Blocked, Caveat
-from kschedctl.reports.trial_report import CauseReport, TrialReport
 from kschedctl.sources.files.content import RENDERED_PREFIX
 from kschedctl.sources.manifests.manifest_edits import without_free_text
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.trial_record import CauseReport, TrialReport
 
 _AMOUNT: Final = re.compile(r"(\d+(?:\.\d+)?)([a-zA-Z]{0,2})")
 APPLICATION_KINDS: Final = frozenset(kind for _, kind in RENDERERS)
@@ -103,7 +103,7 @@ def take_back_fix(
         text=step.text,
         risk=step.risk,
         helps=list(helps),
-        trial=TrialReport(cleared=[CauseReport(title_of(workload)) for workload in helps]),
+        trial=TrialReport(cleared=tuple(CauseReport(title_of(workload)) for workload in helps)),
         changes=changes,
         scope="question",
         steps=[step],

@@ -24,7 +24,6 @@ from kschedctl.objects.pods.pod_requests import CPU, MEMORY, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.text.phrases import format_names
 from kschedctl.reports.fixes.model import FixChange, FixReport, FixStep, ManifestEdit
-from kschedctl.reports.trial_report import CauseReport, TrialReport
 from kschedctl.simulation.session import Session
 from kschedctl.sources.namespacing import with_default_namespace
 from kschedctl.sources.parsing.line_map import FieldPath
@@ -33,6 +32,7 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.decoding import decode_manifest
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.node_planning.bisection import passing_between
+from kschedctl.whatif.trial_record import CauseReport, TrialReport
 
 _REPLICAS: Final = "replicas"
 _LEVERS: Final = ((_REPLICAS,), (CPU,), (MEMORY,), (CPU, MEMORY), (_REPLICAS, CPU, MEMORY))
@@ -214,7 +214,7 @@ def _fix(
         text=step.text,
         risk=step.risk,
         helps=list(map(named, sorted(blocked))),
-        trial=TrialReport(cleared=[CauseReport(str(key)) for key in sorted(blocked)]),
+        trial=TrialReport(cleared=tuple(CauseReport(str(key)) for key in sorted(blocked))),
         changes=changes,
         scope="question",
         steps=[step],

@@ -88,7 +88,6 @@ class SourceSteps:
         self._editor = editor
         self.before = GateRuns(runs)
         self.patched_edits: list[Edits] = []
-        self._smaller_keys: set[FixKey] = set()
         self._restatements: dict[FixKey, _Restatement | None] = {}
 
     @cached_property
@@ -103,10 +102,6 @@ class SourceSteps:
     def for_question(self, fixes: Sequence[FixReport]) -> list[FixReport]:
         """Like `restated`, and add the size that fits unless the first fix passes without new nodes."""
         return list(map(self._located, self._with_smaller_release(self._all_restated(fixes))))
-
-    def is_smaller_release(self, fix: FixReport) -> bool:
-        """Return whether `for_question` has added a fix."""
-        return fix.key in self._smaller_keys
 
     def has_edits(self, fix: FixReport) -> bool:
         """Return whether edits of the source reach all that a fix changes in the rendered manifests."""
@@ -128,7 +123,6 @@ class SourceSteps:
             return restated
         if (smaller := self._smaller_release) is None:
             return restated
-        self._smaller_keys.add(smaller.key)
         # Like new nodes, it only finds room. If only larger nodes would do, it is as much of a last resort.
         shared = {Drawback.LEAVES_CAUSE, Drawback.LAST_RESORT}.intersection(first.drawbacks if first else ())
         for drawback in shared | ({Drawback.SIDE_EFFECT} if Drawback.LAST_RESORT in shared else set()):

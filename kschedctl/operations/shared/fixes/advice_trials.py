@@ -146,11 +146,6 @@ def _blames_patched_object(failure: _Problem, proposal: Proposal) -> bool:
     return any(setting.object in patched for setting in failure.source.settings[:1])
 
 
-def has_untested_advice(answer: Answer) -> bool:
-    """Return whether `AdviceTrials` has anything to test."""
-    return any(_untested(answer))
-
-
 def _untested(answer: Answer) -> Iterator[tuple[_Problem, list[Proposal]]]:
     """Yield each problem with alternative proposals that a screen would show. A workaround follows any other fix."""
     problems = _failures(answer)

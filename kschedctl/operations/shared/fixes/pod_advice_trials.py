@@ -16,7 +16,7 @@ from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads
 from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.diagnosis import blocked
-from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials, has_untested_advice
+from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials
 from kschedctl.operations.shared.fixes.asked_pods import AskedPods, has_gated_manifest
 from kschedctl.operations.shared.inputs.inspectors import add_causes, inspector
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
@@ -35,8 +35,6 @@ def advice_results(
 ) -> AdviceResults:
     """Test the advice of the report on some `requests`, or on the pods that a workload of the cluster lacks."""
     answer = Answer.of(report, list(fixes))
-    if not (cluster.can_ask_again and has_untested_advice(answer)):
-        return AdviceResults()
     entries = report.blocked_workloads
     workloads = [] if requests else [entry.workload for entry in entries]
     workloads += (link.waits_for for entry in entries if entry.root for link in entry.root.links)
@@ -44,12 +42,11 @@ def advice_results(
         asked = AskedPods(cluster, requests, list(map(key_of_named, workloads)))
         if asked.is_too_large:
             return AdviceResults()
-        unchanged = _answer_with(asked, ())
-        trials = AdviceTrials(cluster, asked.release, partial(_answer_with, asked))
-        if _is_reproduced(answer, unchanged):
-            return trials.run(answer)
+        advice = AdviceTrials(cluster, asked.release, partial(_answer_with, asked)).run(answer)
+        if not advice.results or _is_reproduced(answer, unchanged := _answer_with(asked, ())):
+            return advice
         if unchanged.simulated == "yes":  # A simulation can still show that the advice leads to a new problem.
-            return AdviceResults([fix for fix in trials.run(answer).results if fix.record.uncovered])
+            return AdviceResults([fix for fix in advice.results if fix.record.uncovered])
     return AdviceResults()
 
 

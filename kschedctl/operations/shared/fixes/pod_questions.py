@@ -239,7 +239,7 @@ def fixes_for_all(
         unverified = asked.refused_only_on_record(first)
         on_record = FixOutcome(is_blocked=bool(unverified), remaining=unverified)
         fixes = (limited_by(fix, on_record) for fix in fixes_from_trials(trials, ask))
-        return [fix for fix in fixes if fix.helps or not unverified]
+        return [fix for fix in fixes if fix.record.helped or not unverified]
     return []
 
 

@@ -212,7 +212,7 @@ def fix_for_all_parts(fixes: Sequence[Fix], ask: Ask) -> Fix | None:
     largest = max(reversed(parts), key=_added_nodes)
     selections = [[part for part in parts if not _added_nodes(part) or part is largest], parts]
     options = [tuple(step for part in selection for step in part.steps) for selection in selections]
-    helped = frozenset(key for fix in fixes for key in fix.helps)
+    helped = frozenset(key for fix in fixes for key in fix.record.helped)
     all_changes = [change for part in parts for change in part.changes]
 
     def ask_for_all(changes: Sequence[Change]) -> FixOutcome:
@@ -368,7 +368,7 @@ class Advice:
         first = self._first
         has_loss = any(isinstance(change, RemoveNode | FailDomain | DrainNodes) for change in first.spec.changes)
         displaced = {pod.workload for pod in first.unscheduled if not pod.was_pending}
-        if not has_loss or self._best is None or self._best.helps <= displaced:
+        if not has_loss or self._best is None or self._best.record.helped <= displaced:
             return []
         steps = tuple(step for step in self._best.steps if step.kind in NODE_KINDS)
         if steps in ((), self._best.steps) or not (trial := self._trials.attempt([self._main_simulation], steps)):
@@ -445,6 +445,8 @@ class Advice:
             ruled_out=unwanted,
         )
         fixes = [fix for fix in find_fixes(for_workload) if unwanted.isdisjoint(fix.kinds)]
-        savable = (fix for fix in fixes if is_open and fix.helps and question.definitions.can_make(fix.changes))
+        savable = (
+            fix for fix in fixes if is_open and fix.record.helped and question.definitions.can_make(fix.changes)
+        )
         self.fixes = joined_fixes(self.fixes, savable)
         return fixes

@@ -36,6 +36,8 @@ def with_recent_first(
     for_leading = Advice(narrowed, prepared.scheduling, leading, main).fixes
     # Such a fix lets the whole question pass only if the search for all pods has found it too.
     ranked = [complete_by_key.get(fix.key) or limited_by(fix, STILL_FAILS) for fix in for_leading]
-    helped = {key for fix in ranked for key in fix.helps}
-    others = (fix for fix in fixes if fix.helps and helped.isdisjoint(fix.helps))
-    return joined_fixes(ranked, (limited_by(fix, STILL_FAILS) if fix.helps <= unrelated else fix for fix in others))
+    helped = {key for fix in ranked for key in fix.record.helped}
+    others = (fix for fix in fixes if fix.record.helped and helped.isdisjoint(fix.record.helped))
+    return joined_fixes(
+        ranked, (limited_by(fix, STILL_FAILS) if fix.record.helped <= unrelated else fix for fix in others)
+    )
