@@ -111,7 +111,7 @@ def _pools(
     for move in moves:
         assert move.replacement is not None
         best = move.replacement.options[0]
-        limit = f"fewer nodes fail ({best.limited_by})" if best.limited_by else ""
+        limit = f"needs all its nodes ({best.limited_by})" if best.limited_by else ""
         yield PoolAtLimit(pool=move.replacement.pool, why_same_type="", why_not_fewer=limit)
     limits = {pool.name: str(pool.limit) for pool in pool_changes(removals, max_detailed=0)}
     for pool, reason in why_same_type.items():
