@@ -134,8 +134,8 @@ class ReleaseAdmission:
         answers = (manifests.dry_run or DryRunResults()).manifests
         secrets = (skipped.data for skipped in manifests.skipped_objects if skipped.kind == "Secret")
         for source in manifests.raw_input.documents if manifests.raw_input else ():
-            objects = (manifests.objects[index] for index in source.object_indexes)
-            if any(embedded_template_path(obj) is None for obj in objects):
+            objects = [manifests.objects[index] for index in source.object_indexes]
+            if objects and all(embedded_template_path(obj) is None for obj in objects):  # an operator adds PVCs too
                 continue
             document = {**source.data, **next(secrets, {})} if source.data["kind"] == "Secret" else source.data
             key = self._key_of(document)

@@ -165,3 +165,11 @@ def test_settings_of_a_registry_must_be_json(text, expected):
     secret = o.core("Secret", type="kubernetes.io/dockerconfigjson", stringData={".dockerconfigjson": text})
 
     assert weights([], secret) == expected
+
+
+@pytest.mark.parametrize(("instances", "expected"), [(3, []), (4, ["blocker"])])
+def test_resource_whose_operator_creates_claims_can_conflict_too(instances, expected):
+    spec = {"instances": 3, "storage": {"size": "1Gi"}}
+    database = m.manifest("postgresql.cnpg.io/v1", "Cluster", "db", m.NAMESPACE, spec=spec)
+
+    assert weights([live(database, "kubectl", "other")], o.with_spec(database, instances=instances)) == expected
