@@ -13,6 +13,7 @@ from kschedctl.simulation.pods.tracked_pod import grace_seconds
 from kschedctl.simulation.scheduler.in_flight import MIN_TERMINATION_SECONDS
 from kschedctl.whatif.arrays.lane import Lane
 from kschedctl.whatif.arrays.lockstep import Script
+from kschedctl.whatif.arrays.placement import NO_NODE
 from kschedctl.whatif.arrays.replicas import Replica, Replicas
 from kschedctl.whatif.arrays.undecided import UndecidedError
 
@@ -149,7 +150,8 @@ def _replace(lane: Lane, replicas: Replicas, wave: Sequence[Replica], grace_peri
 
     replicas.require_quota(wave)
     ending = sorted(wave, key=lambda own: (end_of(own), _full_name(lane, own)))
-    lane.terminating = {replica.id: lane.unbind(replica.id) for replica in wave}
+    for replica in wave:
+        lane.terminating[replica.id] = lane.unbind(replica.id)
     at_once = sorted((own for own in wave if not own.keeps_name), key=lambda own: own.pod.full_name)
     for replica in at_once:
         lane.generations[replica.id] = lane.generations.get(replica.id, 0) + 1
@@ -161,7 +163,7 @@ def _replace(lane: Lane, replicas: Replicas, wave: Sequence[Replica], grace_peri
     for seconds, gone in groupby(ending, end_of):
         lane.seconds = start + seconds
         for replica in gone:
-            del lane.terminating[replica.id]
+            lane.terminating[replica.id] = NO_NODE
             if replica.keeps_name:
                 queue.add(replica)
         yield from queue.run()

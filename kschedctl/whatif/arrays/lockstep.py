@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from typing import Final, Generic, TypeVar
 
 import numpy as np
@@ -12,7 +12,9 @@ from kschedctl.control_plane.scheduler.cycle.options import TieBreak
 from kschedctl.control_plane.scheduler.cycle.policy import RandomPurpose, seeded_rng
 from kschedctl.observer import SILENT, Observer
 from kschedctl.whatif.arrays.lane import Lane
-from kschedctl.whatif.arrays.node_scores import NodeScores
+from kschedctl.whatif.arrays.node_scores import NO_FIT, node_totals
+from kschedctl.whatif.arrays.placement import NO_NODE, Placement
+from kschedctl.whatif.arrays.pod_kinds import PodKind
 from kschedctl.whatif.arrays.scheduler_calls import plugin_totals
 from kschedctl.whatif.arrays.undecided import DisagreementError, UndecidedError
 
@@ -40,7 +42,7 @@ class _Lockstep(Generic[_T]):
         self._lanes = list(scripts)
         self._scripts = list(scripts.values())
         self._kinds = kinds = self._lanes[0].kinds
-        self._scores = NodeScores(kinds, self._lanes)
+        self._placement = _joint_placement(self._lanes)
         self._rows_by_name = kinds.rows_by_name
         self._takes_first_name = kinds.session.scheduler.options.tie_break is TieBreak.FIRST
         self._spare_moves = [_FREE_MOVES] * len(self._lanes)
@@ -82,13 +84,33 @@ class _Lockstep(Generic[_T]):
             raise error
         self._waiting.pop(index, None)
 
+    def _catch_up(self) -> None:
+        if moves := [(index, *move) for index, lane in enumerate(self._lanes) for move in lane.moves]:
+            indexes, rows, pods, signs = np.array(moves).T
+            self._placement.add_usage(indexes, pods, rows, signs)
+        for lane in self._lanes:
+            if lane.has_new_nodes:
+                self._placement.forget_domains()
+            lane.moves = []
+            lane.has_new_nodes = False
+
     def _totals(self) -> Floats:
-        totals, asking = self._scores.totals({index: self._kinds.of(pod) for index, (pod, _) in self._waiting.items()})
-        for index in asking:
+        self._catch_up()
+        totals = np.full(self._placement.is_open.shape, NO_FIT)
+        kinds = {index: self._kinds.of(pod) for index, (pod, _) in sorted(self._waiting.items())}
+        if indexes := [index for index, kind in kinds.items() if kind.formula]:
+            pods = np.array([self._waiting[index][:1] for index in indexes])
+            totals[indexes] = node_totals(self._placement, np.array(indexes), pods)[:, 0]
+        for index, kind in kinds.items():
+            lane = self._lanes[index]
+            if kind.has_images and (image_scores := lane.image_scores(kind)) is not None:
+                totals[index] += image_scores * (totals[index] != NO_FIT)
+            if kind.formula and not (kind.attachments and _nears_attach_limit(lane, kind, totals[index])):
+                continue
             try:
                 if self._spare_moves[index] < 0:
                     raise UndecidedError("too many pods that need the plugins")
-                totals[index], moved_count = plugin_totals(self._lanes[index], self._waiting[index][0])
+                totals[index], moved_count = plugin_totals(lane, self._waiting[index][0])
                 self._spare_moves[index] -= moved_count
             except UndecidedError as error:
                 self._give_up(index, error)
@@ -123,3 +145,21 @@ class _Lockstep(Generic[_T]):
         if len(tied_rows) if row is None else row not in tied_rows.tolist():
             raise DisagreementError(f"the node of {name}")
         return row
+
+
+def _joint_placement(lanes: Sequence[Lane]) -> Placement:
+    """Move the state of some lanes into one placement. They may come from an earlier event."""
+    kinds = lanes[0].kinds
+    hosts = np.stack([lane.all_hosts for lane in lanes])
+    placement = Placement(kinds.rules, hosts, np.stack([lane.node_states for lane in lanes], axis=1))
+    for index, lane in enumerate(lanes):
+        lane.use_arrays(placement.host[index], placement.node_states[:, index])
+        moved = np.flatnonzero(lane.hosts != kinds.hosts).tolist()
+        ends = ((kinds.hosts, -1), (lane.hosts, 1))
+        lane.moves = [(own.item(pod), pod, sign) for own, sign in ends for pod in moved if own[pod] != NO_NODE]
+    return placement
+
+
+def _nears_attach_limit(lane: Lane, kind: PodKind, totals: Floats) -> bool:
+    free = lane.kinds.free_attachments - lane.attached
+    return bool((free[totals != NO_FIT] < kind.attachments).any())

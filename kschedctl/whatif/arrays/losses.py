@@ -9,10 +9,10 @@ from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.arrays import events
+from kschedctl.whatif.arrays.exact_kinds import ExactKinds
 from kschedctl.whatif.arrays.first_order import Bindings
 from kschedctl.whatif.arrays.lane import Lane
 from kschedctl.whatif.arrays.lockstep import run_in_lockstep
-from kschedctl.whatif.arrays.pod_kinds import PodKinds
 from kschedctl.whatif.arrays.replicas import Replica, Replicas
 from kschedctl.whatif.arrays.start import lanes_for, require_quiet
 from kschedctl.whatif.arrays.undecided import UndecidedError
@@ -31,9 +31,9 @@ class LossArrays:
         self._replicas = Replicas(settled)
 
     @cached_property
-    def _kinds(self) -> PodKinds:
+    def _kinds(self) -> ExactKinds:
         require_quiet(self._settled, self._rivals, gains_nodes=False)
-        return PodKinds(self._settled.session)
+        return ExactKinds(self._settled.session)
 
     def pending_after_loss(
         self, nodes: Sequence[str], bindings: Bindings, orders: Sequence[EventOrder]

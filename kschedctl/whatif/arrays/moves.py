@@ -21,11 +21,11 @@ from kschedctl.simulation.pods.tracked_pod import FreedBy
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.arrays import events
+from kschedctl.whatif.arrays.exact_kinds import ExactKinds
 from kschedctl.whatif.arrays.first_order import Bindings
 from kschedctl.whatif.arrays.lane import Lane
 from kschedctl.whatif.arrays.lockstep import Script, run_in_lockstep
 from kschedctl.whatif.arrays.losses import pending_after_loss, rows_of
-from kschedctl.whatif.arrays.pod_kinds import PodKinds
 from kschedctl.whatif.arrays.replicas import Replica, Replicas
 from kschedctl.whatif.arrays.start import choices_of, require_quiet, settle_alike, started_again
 from kschedctl.whatif.arrays.undecided import UndecidedError
@@ -128,7 +128,7 @@ class _Layout:
         require_quiet(before, self._rivals, gains_nodes=False)
         self._replicas = Replicas(before)
         self._removed: list[str] = []
-        self.kinds = PodKinds(before.session)
+        self.kinds = ExactKinds(before.session)
         self.lanes: dict[EventOrder, Lane] = {}
 
     def move(self, lanes: Sequence[Lane], drained: DrainSimulation | None, *, shuffles_nodes: bool) -> None:

@@ -1,13 +1,12 @@
 """What the scheduler's plugins say about each kind of pod, in a form that holds wherever the other pods are.
 
-Array shapes use S for orders, N for nodes, P for the pods of the scheduler's table and R for resources.
+Array shapes use S for orders, N for nodes, P for pods and R for resources.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import cached_property
-from typing import Final
 
 import numpy as np
 from msgspec import Struct, field
@@ -16,29 +15,25 @@ from msgspec.structs import replace
 from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
 from kschedctl.control_plane.scheduler.cache.node_rows import Rows
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.present_nodes import PresentNodes
 from kschedctl.control_plane.scheduler.cycle.evaluation_cache import EvaluationCache, TemplateEvaluation
-from kschedctl.control_plane.scheduler.cycle.options import Sampling
+from kschedctl.control_plane.scheduler.cycle.ordinary_domains import counted_nodes
 from kschedctl.control_plane.scheduler.cycle.ordinary_pods import modeled_filters, without_containers
 from kschedctl.control_plane.scheduler.cycle.ordinary_rules import PodRules, RuleBook, SpreadRule, is_modeled_profile
 from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
-from kschedctl.control_plane.scheduler.plugins.resource_fast_path import ResourceFormula, ResourceTable
+from kschedctl.control_plane.scheduler.plugins.image_locality import ImageLocality
+from kschedctl.control_plane.scheduler.plugins.resource_fast_path import ResourceFormula
 from kschedctl.control_plane.scheduler.volumes.attachments import may_attach
-from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
-from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.objects.dra import DeviceClass
-from kschedctl.objects.selectors import Selector
-from kschedctl.simulation.session import Session, as_unbound
-from kschedctl.whatif.arrays.undecided import UndecidedError
+from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.crowding import Crowding
-
-_SHARED_MODES: Final = frozenset(("ReadWriteMany", "ReadOnlyMany"))
 
 
 class Spread(Struct, frozen=True):
-    """A topology spread constraint, with the ids of the pods that it counts, int64 (k,)."""
+    """A topology spread constraint, which counts some `pods`, by their ids, on some `nodes`, bool (N,)."""
 
     rule: SpreadRule
     pods: Ints
+    nodes: Mask
 
 
 class Term(Struct, frozen=True):
@@ -50,12 +45,11 @@ class Term(Struct, frozen=True):
 
 
 class PodKind(Struct, eq=False):
-    """The rules of equivalent pods. Without a `formula`, the arrays lack one, and ask the scheduler instead.
+    """The rules of equivalent pods. Without a `formula`, the arrays lack one, and only the scheduler can tell.
 
     Attributes:
         pod: One of the pods, unbound.
         formula: Its resource filter and scores.
-        node_key: Equal for pods with the same node selector, node affinity and tolerations.
         usable: bool (N,), the nodes that pass the filters which no other pod can alter.
         scores: int64 (N,), the weighted scores that depend only on the node, or None if all are equal.
         normalized: The node-only plugins that normalize, with their weights and raw scores, int64 (N,).
@@ -68,7 +62,6 @@ class PodKind(Struct, eq=False):
 
     pod: PodRecord
     formula: ResourceFormula | None = None
-    node_key: int = -1
     usable: Mask | bool = False
     scores: Ints | None = None
     normalized: list[tuple[AnyPlugin, int, Ints]] = field(default_factory=list)
@@ -80,41 +73,21 @@ class PodKind(Struct, eq=False):
 
 
 class PodKinds:
-    """The kinds of the pods in a session's cache, which must not change while this object is in use.
+    """Reads the kinds of the pods in a session's cache, which must not change while this object is in use.
 
     Attributes:
-        framework: The profile whose pods the arrays place.
-        hosts: int64 (P,), the row of each pod's node, or -1.
-        resource_count: R. The pods of later trials may add resources to the cluster, which no lane requests.
-        usage: int64 (P, R + 4), what each pod takes of its node: its requests, its cpu and memory for scoring, one
-            pod, and its attachments.
-
-    Raises:
-        UndecidedError: The scheduler does not decide by the formulas for ordinary pods.
+        framework: The profile whose pods the arrays can express.
+        has_formulas: Whether that decides by the formulas for ordinary pods.
     """
 
     def __init__(self, session: Session) -> None:
         self.session = session
-        self.cluster = cluster = session.cluster
-        scheduler = session.scheduler
-        self.framework = framework = next(iter(scheduler.frameworks.values()))
-        if not (session.is_self_contained and is_modeled_profile(framework)) or scheduler.configuration.extenders:
-            raise UndecidedError("the scheduler's profile")
-        if scheduler.options.sampling is not Sampling.OFF or cluster.nominations:
-            raise UndecidedError("sampling or a nomination")
-        if ResourceTable.for_cluster(cluster) is None:
-            raise UndecidedError("the amounts of a resource")
-        self._book = RuleBook.of(scheduler.configuration, framework, cluster.pods.classes)
-        self._kinds: dict[int, PodKind] = {}
+        self.cluster = session.cluster
+        self.framework = next(iter(session.scheduler.frameworks.values()))
+        self.has_formulas = session.is_self_contained and is_modeled_profile(self.framework)
         self._entries: dict[int, TemplateEvaluation | None] = {}
-        self._new_claims: dict[object, int] = {}
-        self.hosts = cluster.pods.node.copy()
-        classes = cluster.pods.classes
-        pod_class = cluster.pods.pod_class
-        ones = np.ones(len(pod_class), np.int64)
-        self.resource_count = len(cluster.resources.names)
-        requests = classes.requests[pod_class, : self.resource_count]
-        self.usage = np.column_stack([requests, classes.non_zero[pod_class], ones, 0 * ones])
+        self._counted_nodes: dict[tuple[int, str | None, str | None], Mask] = {}
+        pod_class = self.cluster.pods.pod_class
         self._by_class = np.argsort(pod_class, kind="stable")
         self._class_starts: list[int] = [0, *np.bincount(pod_class).cumsum().tolist()]
 
@@ -124,92 +97,49 @@ class PodKinds:
         return Crowding(self.session).free_attachments
 
     @cached_property
-    def priorities(self) -> Ints:
-        """The priority of each pod, int64 (P,)."""
-        return np.array([record.priority for record in self.cluster.pods.records[: len(self.hosts)]], np.int64)
+    def _book(self) -> RuleBook:
+        return RuleBook.of(self.session.scheduler.configuration, self.framework, self.cluster.pods.classes)
 
-    @cached_property
-    def rows_by_name(self) -> Ints:
-        """The rows in the order of their nodes' names, int64 (N,), in which ties are broken."""
-        names = self.cluster.nodes.names
-        return np.array(sorted(range(len(names)), key=names.__getitem__), np.int64)
-
-    def of(self, pod: int) -> PodKind:
-        """Return the kind of a pod.
-
-        Raises:
-            UndecidedError: Scheduling it changes more than what its node has free.
-        """
-        record = self.cluster.pods.records[pod]
-        if (kind := self._kinds.get(record.pod_class.index)) is None:
-            kind = self._kinds[record.pod_class.index] = self._new_kind(as_unbound(record))
-        return kind
-
-    def _new_kind(self, pod: PodRecord) -> PodKind:
-        self._require_no_side_effects(pod)
+    def read(self, pod: PodRecord, usable: Mask | None = None) -> PodKind:
+        """Return the kind of an unbound pod. Pass the nodes that are `usable` for it if they are known."""
         attachments = len(pod.pod.spec.volumes) if may_attach(pod.pod) else 0
-        self.usage[self._pods_of([pod.pod_class.index]), -1] = attachments
         is_own = self.session.scheduler.framework(pod.pod.spec.scheduler_name) is self.framework
-        rules = self._book.rules(pod, self.cluster) if is_own else None
+        rules = self._book.rules(pod, self.cluster) if is_own and self.has_formulas else None
         entry = None if rules is None else self._node_results(rules, pod)
         if rules is None or entry is None:
-            return PodKind(pod)
-        usable = self._volume_filters(pod) if rules.has_volumes else self.cluster.present.mask
-        hard = self._spreads(rules.hard)
-        soft = self._spreads(rules.soft)
+            return PodKind(pod, attachments=attachments)
+        if usable is None:
+            usable = self._volume_filters(pod) if rules.has_volumes else self.cluster.present.mask
+        hard = self._spreads(rules.hard, rules.node_key, pod)
+        soft = self._spreads(rules.soft, rules.node_key, pod)
         if usable is None or hard is None or soft is None:
-            return PodKind(pod)
+            return PodKind(pod, attachments=attachments)
         terms = self._book.terms(rules, pod, self.cluster)
         return PodKind(
             pod,
             rules.formula,
-            rules.node_key,
             usable & entry.static_filter_mask,
             None if isinstance(scores := entry.static_scores, int) else scores,
             entry.node_scores,
-            self.framework.plugin("ImageLocality").pre_score(pod, self.cluster, self.cluster.nodes.rows).counts_nodes,
+            self._images.pre_score(pod, self.cluster, self.cluster.nodes.rows).counts_nodes,
             attachments,
             hard,
             soft,
-            [Term(key, self._pods_of(classes), weight) for key, classes, weight in terms if weight != 0],
+            [Term(key, self.pods_of(classes), weight) for key, classes, weight in terms if weight != 0],
         )
 
-    def _require_no_side_effects(self, pod: PodRecord) -> None:
-        spec = pod.pod.spec
-        cluster = self.cluster
-        is_extended = cluster.objects.has_any(DeviceClass) and any("/" in name for name in pod.pod_class.requests)
-        if is_extended or pod.pod_class.has_own_claims or spec.pod_group or spec.scheduling_gates:
-            raise UndecidedError("a device, an ephemeral volume, a pod group or a gate")
-        framework = self.session.scheduler.framework(spec.scheduler_name)
-        if framework is None or not framework.has_plugin("PodTopologySpread"):
-            raise UndecidedError("another scheduler")
-        is_batching = self.session.scheduler.configuration.gates.enabled("OpportunisticBatching")
-        if is_batching and framework.plugin("PodTopologySpread").signature(pod, cluster) is not None:
-            raise UndecidedError("opportunistic batching")
-        for term in (*pod.pod_class.terms.required, *pod.pod_class.terms.required_anti):
-            self._require_lasting_labels(term.selector)
-        if spec.claim_names:
-            self._require_independent_claims(pod)
-
-    def _require_independent_claims(self, pod: PodRecord) -> None:
-        """Rule out the PVCs through which the node of one pod decides anything for another."""
-        storage = ClusterStorage.of(self.cluster)
-        for use in claim_uses(pod.pod):
-            if (claim := storage.catalog.claims.get(use.key)) is None:
-                raise UndecidedError("a missing PVC")
-            has_others = any(other != pod.id for other in storage.volume_users.pods_using(use.key))
-            if has_others and _SHARED_MODES.isdisjoint(claim.spec.access_modes):
-                raise UndecidedError("a shared PVC")
-            if not claim.spec.volume_name:
-                is_shared = len(self._pods_of([pod.pod_class.index])) > 1
-                if is_shared or self._has_unclaimed_volumes or self._new_claims.setdefault(use.key, pod.id) != pod.id:
-                    raise UndecidedError("a PVC that is yet to be bound")
+    def image_scores(self, kind: PodKind, is_present: Mask) -> Ints | None:
+        """Return the weighted scores of ImageLocality, which depend on the nodes that exist. None if all are 0."""
+        present = PresentNodes(is_present, is_present.nonzero()[0], has_all_rows=False)
+        scores = self._images.scores_among(kind.pod.pod.spec, self.cluster.nodes, present).state
+        weight = self.framework.profile.weight(self._images.name)
+        return weight * scores if scores is not None and scores.any() else None
 
     @cached_property
-    def _has_unclaimed_volumes(self) -> bool:
-        return any(
-            volume.spec.claim_ref is None for volume in ClusterStorage.of(self.cluster).catalog.volumes.values()
-        )
+    def _images(self) -> ImageLocality:
+        plugin = self.framework.plugin("ImageLocality")
+        assert isinstance(plugin, ImageLocality)
+        return plugin
 
     def _node_results(self, rules: PodRules, pod: PodRecord) -> TemplateEvaluation | None:
         if rules.node_key not in self._entries:
@@ -240,7 +170,7 @@ class PodKinds:
         is_full = self.free_attachments < len(pod.pod.spec.volumes)
         return None if filters.has_errors else filters.feasible | is_full
 
-    def _spreads(self, rules: Iterable[SpreadRule]) -> list[Spread] | None:
+    def _spreads(self, rules: Iterable[SpreadRule], node_key: int, pod: PodRecord) -> list[Spread] | None:
         """Return the constraints that have an effect, or None if one needs the plugin."""
         spreads = []
         for rule in rules:
@@ -249,16 +179,15 @@ class PodKinds:
                 continue
             if not column.is_on_every_node:
                 return None
-            self._require_lasting_labels(rule.pods.selector)
-            pods = self._pods_of(rule.pods.among(self.cluster.pods.classes))
-            spreads.append(Spread(rule, pods[~self.cluster.pods.terminating[pods]]))
+            policies = rule.constraint.node_affinity_policy, rule.constraint.node_taints_policy
+            if (key := (node_key, *policies)) not in self._counted_nodes:
+                self._counted_nodes[key] = counted_nodes(self.framework, pod, self.cluster, *policies)
+            pods = self.pods_of(rule.pods.among(self.cluster.pods.classes))
+            spreads.append(Spread(rule, pods[~self.cluster.pods.terminating[pods]], self._counted_nodes[key]))
         return spreads
 
-    def _require_lasting_labels(self, selector: Selector) -> None:
-        if any(requirement.key in self.cluster.copied_labels for requirement in selector.requirements):
-            raise UndecidedError("a selector of labels that a pod gets from its node")
-
-    def _pods_of(self, classes: Iterable[int]) -> Ints:
+    def pods_of(self, classes: Iterable[int]) -> Ints:
+        """Return the ids of the pods of some classes."""
         starts = self._class_starts
         parts = [self._by_class[starts[index] : starts[index + 1]] for index in classes if index + 1 < len(starts)]
-        return np.concatenate(parts) if parts else self._by_class[:0]
+        return parts[0] if len(parts) == 1 else np.concatenate([self._by_class[:0], *parts])

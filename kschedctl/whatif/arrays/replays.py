@@ -16,9 +16,9 @@ from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.arrays import events
+from kschedctl.whatif.arrays.exact_kinds import ExactKinds
 from kschedctl.whatif.arrays.lane import Lane
 from kschedctl.whatif.arrays.lockstep import Script, run_in_lockstep
-from kschedctl.whatif.arrays.pod_kinds import PodKinds
 from kschedctl.whatif.arrays.replicas import Replica, Replicas
 from kschedctl.whatif.arrays.start import choices_of, lanes_for, require_quiet, settle_alike, started_again
 from kschedctl.whatif.arrays.undecided import UndecidedError
@@ -68,7 +68,7 @@ def drain_lanes(
     require_quiet(before, PendingRivals(before), gains_nodes=False)
     replicas = Replicas(before)
     rows = [before.session.cluster.nodes.row_of[name] for name in first.nodes]
-    lanes = lanes_for(PodKinds(before.session), first.spec.order, bindings, orders)
+    lanes = lanes_for(ExactKinds(before.session), first.spec.order, bindings, orders)
     for lane in lanes:
         lane.set_nodes(rows, is_open=False)
     return lanes, run_in_lockstep(
@@ -90,7 +90,7 @@ def upgrade_lanes(
     copies = _add_all_copies(before, first.pools, layouts)
     require_quiet(before, PendingRivals(before), gains_nodes=True)
     replicas = Replicas(before)
-    kinds = PodKinds(before.session)
+    kinds = ExactKinds(before.session)
     followed, *others = lanes_for(kinds, first.spec.order, bindings, orders)
     layout_by_lane = {followed: 0} | {lane.copy(): layout for lane in others for layout in layouts}
     scripts = {
@@ -171,7 +171,7 @@ def new_pod_lanes(
     before = started_again(first, options)
     before.sync()
     replicas = _new_replicas(first, before)
-    lanes = lanes_for(PodKinds(before.session), first.spec.order, bindings, orders)
+    lanes = lanes_for(ExactKinds(before.session), first.spec.order, bindings, orders)
     return lanes, run_in_lockstep({lane: events.create(lane, replicas) for lane in lanes}, observer)
 
 

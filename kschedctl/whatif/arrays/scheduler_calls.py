@@ -12,13 +12,14 @@ from kschedctl.simulation.nodes.node_edits import with_cordon
 from kschedctl.simulation.session import as_unbound
 from kschedctl.simulation.state.api_state import OVERDUE_TIMESTAMP
 from kschedctl.whatif.arrays.lane import Lane
+from kschedctl.whatif.arrays.node_scores import NO_FIT
 from kschedctl.whatif.arrays.undecided import UndecidedError
 
 
 def plugin_totals(lane: Lane, pod: int) -> tuple[Floats, int]:
     """Return a pod's total score on each node, float64 (N,), and how many pods had to be moved to find it.
 
-    A node that the pod does not fit on has -1.
+    A node that the pod does not fit on has `NO_FIT`.
 
     Raises:
         UndecidedError: A plugin fails.
@@ -26,7 +27,7 @@ def plugin_totals(lane: Lane, pod: int) -> tuple[Floats, int]:
     cluster = lane.kinds.cluster
     record = as_unbound(cluster.pods.records[pod])
     framework = lane.kinds.session.scheduler.frameworks[record.pod.spec.scheduler_name]
-    totals = np.full(cluster.nodes.count, -1.0)
+    totals = np.full(cluster.nodes.count, NO_FIT)
     with cluster.fork():
         moved_count = _adopt(cluster, lane)
         evaluation = evaluate_filters(framework, record, cluster, None)
@@ -47,10 +48,10 @@ def _adopt(cluster: ClusterState, lane: Lane) -> int:
         cluster.remove(pod)
     for pod in moved[hosts[moved] >= 0].tolist():
         cluster.assume(pod, hosts.item(pod))
-    for pod, row in lane.terminating.items():
+    for pod in np.flatnonzero(lane.terminating >= 0).tolist():
         old_pod = cluster.pods.records[pod].pod
         metadata = replace(old_pod.metadata, deletion_timestamp=OVERDUE_TIMESTAMP)
-        cluster.assume(cluster.add_pod(replace(old_pod, metadata=metadata)).id, row)
+        cluster.assume(cluster.add_pod(replace(old_pod, metadata=metadata)).id, lane.terminating.item(pod))
     if cordoned := np.flatnonzero(lane.is_present & ~lane.is_open).tolist():
         cluster.patch_nodes(with_cordon(cluster.nodes.objects[row], True) for row in cordoned)
     if absent := np.flatnonzero(cluster.present.mask & ~lane.is_present).tolist():

@@ -10,9 +10,9 @@ from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.pods.tracked_pod import PodOrigin
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.arrays.exact_kinds import ExactKinds
 from kschedctl.whatif.arrays.first_order import Bindings, bindings_of
 from kschedctl.whatif.arrays.lane import Lane
-from kschedctl.whatif.arrays.pod_kinds import PodKinds
 from kschedctl.whatif.arrays.undecided import UndecidedError
 from kschedctl.whatif.disruption.pending_rivals import PendingRivals
 from kschedctl.whatif.orders import without_reporting
@@ -57,7 +57,7 @@ def require_quiet(settled: Simulator, rivals: PendingRivals, *, gains_nodes: boo
         raise UndecidedError("pending pods that may get a node")
 
 
-def lanes_for(kinds: PodKinds, first: EventOrder, bindings: Bindings, orders: Sequence[EventOrder]) -> list[Lane]:
+def lanes_for(kinds: ExactKinds, first: EventOrder, bindings: Bindings, orders: Sequence[EventOrder]) -> list[Lane]:
     """Return a lane that follows the first order, and one for each other order that only its seed decides."""
     followed = Lane(kinds, first)
     followed.follow(bindings)

@@ -153,15 +153,17 @@ class _Planner:
         if (space := modeled_space(self._space, self._baseline)) is None or (origin := self._origin()) is None:
             return None
         model = MixModel(space, self._baseline, origin, self._mixes)
+        start = self._baseline.mix
         if not self._is_small:
             model.adopt_orders(self._options)  # a second verification would cost more than the search
-            search = self._search_in(model, space, only_input_order=True)
+            search = self._search_in(model, space, start, only_input_order=True)
             if model.has_hopeless_pods or not search.is_solved:
                 covering_mix = next(space.larger_mixes(search.best_mix, search.trial(search.best_mix)))
                 return self._failure_despite(space.doubled(covering_mix))
+            start = search.best_mix
         if model.has_hopeless_pods:
             return None
-        search = self._search_in(model, space, only_input_order=False)
+        search = self._search_in(model, space, start, only_input_order=False)
         return self._simulated(search.best_mix) if search.is_solved and search.best_mix.any() else None
 
     def _origin(self) -> SimulationResult | None:
@@ -175,8 +177,11 @@ class _Planner:
             result = self._mixes.without_preemption(mix)
         return None if result.stuck_rollouts else result
 
-    def _search_in(self, model: MixModel, space: MixSpace, *, only_input_order: bool) -> MixSearch[None]:
-        """Find a mix that works in the order of the input, or else the cheapest that works in many orders."""
+    def _search_in(self, model: MixModel, space: MixSpace, start: Ints, *, only_input_order: bool) -> MixSearch[None]:
+        """Find a mix that works in the order of the input, or else the cheapest that works in many orders.
+
+        If `start` has nodes, the search first adds to those.
+        """
         tester = partial(model.trial, only_input_order=only_input_order)
         # With prices, the rare mix that works only without some node is worth its trials.
         is_monotonic = bool(space.flat_price)
@@ -184,6 +189,8 @@ class _Planner:
         baseline = tester(self._baseline.mix)
         search = MixSearch(space, tester, baseline, self._observer, max_trials, is_monotonic=is_monotonic)
         try:
+            if start.any():
+                search.add_nodes_until_solved(start)
             search.find_working_mix(self._relaxed_mix)
             if search.is_solved and not only_input_order:
                 self._economize(search)

@@ -22,8 +22,10 @@ from kschedctl.objects.apps import Deployment
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.arrays.placement import NO_NODE
 from kschedctl.whatif.node_planning.consolidation_bound import movable_pods
-from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel, true_cells
+from kschedctl.whatif.node_planning.packing import Packing, true_cells
+from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -40,6 +42,9 @@ _LOSSES_IN_BATCHES: Final = 32
 _PODS_PER_BATCH: Final = 400_000
 """Several losses are tried at once while their orders have no more pods than this in all."""
 _PLAIN_FAILURE: Final = 0.9
+_MAX_EXACT_KINDS: Final = 200
+_SIZES_PER_DOUBLING: Final = 3
+"""Among more kinds of pods, similar ones count alike in the choice of the losses to try."""
 
 
 def is_modeled(today: Simulator, tolerance: FailureTolerance) -> bool:
@@ -99,8 +104,12 @@ class RiskEstimator:
         self._lost_zones = np.flatnonzero(model.zones != "").tolist() if tolerance.zones else []
         # As in `RestartCheck`, a node that an autoscaler would add for a rollout counts.
         workloads = () if today.session.has_autoscaler else map(today.api_state.ownership.workload, model.workloads)
-        self._surge_kinds = model.by_kind(model.first_replica[np.flatnonzero(list(map(_needs_surge, workloads)))])
-        self._protected_kinds = model.by_kind(np.flatnonzero(self._accepted[FailureUnit.NODES] == 0))
+        surging = model.first_replica[np.flatnonzero(list(map(_needs_surge, workloads)))]
+        self._surge_kinds = model.by_kind(surging[np.argsort(model.request[1, surging], kind="stable")], 0)
+        protected = np.flatnonzero(self._accepted[FailureUnit.NODES] == 0)
+        self._protected_kinds = model.by_kind(protected)
+        if len(self._protected_kinds) > _MAX_EXACT_KINDS:
+            self._protected_kinds = model.by_kind(protected, _SIZES_PER_DOUBLING)
         self._drained = lru_cache(2)(self._drain)
         self._old_zone_risks: dict[tuple[int, bytes], Mask] = {}
 
@@ -172,8 +181,8 @@ class RiskEstimator:
             yield event, *self._new_losses(today, after, is_lost, unit), rows
         is_stuck = np.zeros(after.host.shape, bool)
         for pods in self._surge_kinds:
-            if not (choices := after.choices(pods[0])).all():
-                is_stuck[:, pods] = ((choices == 0) & (today.choices(pods[0]) > 0))[:, None]
+            for pod, is_full in _without_a_node(after, pods):
+                is_stuck[:, pod] = is_full & (today.choices([pod]) > 0)
         yield DisruptionKind.ROLLOUT, after, is_stuck, None
 
     def _likely_losses(self, packing: Packing, node_count: int) -> Iterator[tuple[FailureUnit, Mask, Ints | None]]:
@@ -204,11 +213,15 @@ class RiskEstimator:
 
     def _suspects(self, packing: Packing) -> Ints:
         """Rank the nodes of each order by how few other nodes their pods have, (losses, S)."""
-        weights: Floats = np.zeros(packing.is_open.shape)
-        orders = np.arange(len(weights))[:, None]
+        by_pod = np.zeros(packing.host.shape)
         for pods in self._protected_kinds:
-            np.add.at(weights, (orders, packing.host[:, pods]), (1 + packing.choices(pods[0]))[:, None] ** -2)
-        return np.argsort(-weights, axis=1, kind="stable").T
+            by_pod[:, pods] = (1 + packing.choices(pods))[:, None] ** -2
+        row_count = 1 + len(packing.model.names)  # the first is for `NO_NODE`
+        by_node = [
+            np.bincount(hosts + np.int64(1), own, row_count)[1:]
+            for hosts, own in zip(packing.host, by_pod, strict=True)
+        ]
+        return np.argsort(-np.array(by_node), axis=1, kind="stable").T
 
     def _unaccepted(self, packing: Packing, unit: FailureUnit) -> Mask:
         """Return all pods of the workloads that have more pending ones than the tolerance accepts, bool (S, P)."""
@@ -227,6 +240,16 @@ def pending_after_zone_losses(model: PackingModel) -> dict[str, int]:
     after = Packing(model, len(zones)).after_loss(zones[:, None] == model.zone)
     counts = (after.host == NO_NODE).sum(axis=1)
     return {zone: count for zone, count in zip(model.zones.tolist(), counts.tolist(), strict=True) if zone}
+
+
+def _without_a_node(packing: Packing, pods: Sequence[int]) -> Iterator[tuple[int, Mask]]:
+    """Yield each of some similar pods that fits nowhere, with the orders in which it does not."""
+    if (is_full := packing.choices(pods) == 0).any():
+        if len(pods) == 1:
+            yield pods[0], is_full
+        else:
+            yield from _without_a_node(packing, pods[: len(pods) // 2])
+            yield from _without_a_node(packing, pods[len(pods) // 2 :])
 
 
 def _needs_surge(workload: object) -> bool:

@@ -25,12 +25,14 @@ from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Key
+from kschedctl.whatif.arrays.placement import NO_NODE
 from kschedctl.whatif.capacity.headroom import ReserveHeadroom
 from kschedctl.whatif.node_planning.estimated_risk import RiskEstimator
 from kschedctl.whatif.node_planning.mix_proposals import remaining_node_allowance
 from kschedctl.whatif.node_planning.mix_space import MixSpace
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial, SimulatedMix
-from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel
+from kschedctl.whatif.node_planning.packing import Packing
+from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.pending_forecast import ScoringPreferences
 from kschedctl.whatif.orders import DEFAULT_ORDERS, numbered_order
 from kschedctl.whatif.own_nodes import is_in_service, node_demands

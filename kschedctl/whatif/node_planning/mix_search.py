@@ -31,7 +31,7 @@ _MAX_SINGLE_TYPE_TRIALS: Final = 5
 _SAVING_TARGETS: Final = (0.15, 0.06, 0.02, 0.001)
 """The shares of the cost that a step tries to save."""
 _MAX_NODES_FOR_SMALL_SAVINGS: Final = 33
-"""In a larger mix, a node is under 3%. The model errs by more, so the verification would add such a node again."""
+"""In a larger mix, a node is under 3%. Orders differ by more, so the verification would add such a node again."""
 _TRIALS_PER_FORECAST: Final = 2
 _MARGINS_PER_MIX: Final = 4
 _MAX_MISSES: Final = 3
@@ -150,8 +150,9 @@ class MixSearch(Generic[_ResultT]):
         """Try each kind of saving once, and remove spare nodes. The relaxation cannot resize nodes for a loss."""
         is_large = self.best_mix.sum() > _MAX_NODES_FOR_SMALL_SAVINGS and not self._space.requirements.must_survive
         savings = _SAVING_TARGETS[:2] if is_large else _SAVING_TARGETS
+        fewer_nodes = self.best_mix.sum() // _MAX_NODES_FOR_SMALL_SAVINGS + 1 if is_large else 0
         for saving in savings if self.best_mix.any() and not self._space.requirements.must_survive else ():
-            while self._try_next_mix(self._cheaper_mixes(saving)) and saving >= _SAVING_TARGETS[1]:
+            while self._try_next_mix(self._cheaper_mixes(saving, fewer_nodes)) and saving >= _SAVING_TARGETS[1]:
                 pass
         while not is_large and (self._remove_nodes() or self._merge_nodes()):
             pass
@@ -278,7 +279,7 @@ class MixSearch(Generic[_ResultT]):
     def _variable_cost(self) -> float:
         return float((self._space.prices - self._space.flat_price) @ self.best_mix)
 
-    def _cheaper_mixes(self, saving_fraction: float) -> Iterator[Ints]:
+    def _cheaper_mixes(self, saving_fraction: float, fewer_nodes: int = 0) -> Iterator[Ints]:
         """Yield cheaper mixes, skipping those that offer no more in any zone than one that failed."""
         problem = self._space.packing_problem(self.trial(self.best_mix).pods_for_new_nodes)
         node_capacity = problem.room.T[problem.request.any(axis=0)]
@@ -289,6 +290,7 @@ class MixSearch(Generic[_ResultT]):
         )
         failed_capacities = np.array(self._failed_mixes) @ offers.T
         max_cost = float(self._space.prices @ self.best_mix) - saving_fraction * self._variable_cost
+        max_cost -= fewer_nodes * self._space.flat_price
         near_misses = [
             mix
             for mix in self._failed_mixes

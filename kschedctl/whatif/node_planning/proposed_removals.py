@@ -16,7 +16,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.pool_nodes import drain_effort
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
-from kschedctl.whatif.node_planning.bisection import first_passing, last_passing
+from kschedctl.whatif.node_planning.count_search import CountSearch, count_step
 from kschedctl.whatif.node_planning.estimated_risk import FEW_ORDERS, MANY_ORDERS, EstimatedRisk, RiskEstimator
 from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.removal_check import (
@@ -43,6 +43,8 @@ _NOTABLE_SHARE: Final = 0.02
 _SHARED_REASONS: Final = (KeepReasonCode.FAILURE, KeepReasonCode.RESTART)
 """These come from the capacity that is left, and not from the pods of one node."""
 
+_Limit = Callable[[int], EstimatedRisk | None]
+
 
 class RemovalProposal:
     """The nodes that can go in the model.
@@ -56,7 +58,7 @@ class RemovalProposal:
         candidates: The nodes with a price, in the order of preference.
         stuck: Those that the model cannot empty even if all others stay.
         risk: See `RiskEstimator.risk_of_removal`.
-        limits: For each node at which `nodes` has stopped, the risk of removing it too, in a number of orders.
+        limits: For each node at which `nodes` has stopped, the risk of removing more, in a number of orders.
     """
 
     def __init__(self, today: Simulator, prices: Mapping[str, float], tolerance: FailureTolerance) -> None:
@@ -70,7 +72,7 @@ class RemovalProposal:
         estimator = RiskEstimator(today, model, tolerance)
         self.risk = cache(estimator.risk_of_removal)
         self.candidates = sorted(prices, key=lambda name: (self._effort([name]), -model.row_of[name]))
-        self.limits: dict[str, Callable[[int], EstimatedRisk | None]] = {}
+        self.limits: dict[str, _Limit] = {}
         self.stuck = set(estimator.stuck_nodes(self.candidates))
 
     def nodes(self, observer: Observer = SILENT) -> list[str]:
@@ -109,24 +111,32 @@ class RemovalProposal:
         """Yield the nodes that can go from all zones in turn, and then from those that have more to spare."""
         while True:
             order = tuple(self._largest_zone_first(names, gone))
-            count = self._removable_count(order, gone) if order else 0
+            if not order:
+                yield ()
+                return
+            count, limit = self._removable_count(order, gone)
             yield order[:count]
             if count == len(order):
                 return
             needed = order[count]
-            self.limits[needed] = partial(self.risk, gone, order[: count + 1])
+            self.limits[needed] = limit
             gone += order[:count]
             names = [name for name in order[count:] if self._zone_of(name) != self._zone_of(needed)]
 
-    def _removable_count(self, order: tuple[str, ...], gone: tuple[str, ...]) -> int:
+    def _removable_count(self, order: tuple[str, ...], gone: tuple[str, ...]) -> tuple[int, _Limit]:
+        """Return how many of some nodes can go, and the risk of removing more."""
+
         def risk_with(orders: int, kept: int) -> EstimatedRisk | None:
             return self.risk(gone, order[: len(order) - kept], orders)
 
-        orders = self._orders
-        if risk_with(FEW_ORDERS, len(order) - 1) or risk_with(orders, len(order) - 1):
-            return 0  # which is the usual result after the first kind
-        kept = last_passing(partial(risk_with, FEW_ORDERS), len(order) - 1, 0)
-        return len(order) - (first_passing(partial(risk_with, orders), kept, len(order) - 1) or 0)
+        step = count_step(len(order))
+        most = len(order) - step
+        search = CountSearch(risk_with, 0, most, step)
+        if risk_with(FEW_ORDERS, most) or risk_with(self._orders, most):
+            kept = len(order)  # which is the usual result after the first kind
+        else:
+            kept = search.raised(search.fewest(most) or 0, self._orders) or 0
+        return len(order) - kept, partial(search.limit, kept)
 
     def _largest_zone_first(self, names: Sequence[str], chosen: Sequence[str]) -> list[str]:
         """Order some nodes, empty ones first. Topology spread needs capacity in every zone."""

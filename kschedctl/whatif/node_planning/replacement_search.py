@@ -23,6 +23,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.node_planning.bisection import first_passing, last_passing, passing_between
+from kschedctl.whatif.node_planning.count_search import CountSearch, count_step
 from kschedctl.whatif.node_planning.estimated_risk import FEW_ORDERS, MANY_ORDERS, EstimatedRisk
 from kschedctl.whatif.node_planning.pool_options import MAX_KEPT_CHECKS, PoolOptions
 from kschedctl.whatif.node_planning.proposed_counts import CountEstimator
@@ -34,7 +35,7 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 _MIN_COMPARED_TYPES: Final = 10
 """Beyond these, a type is simulated only if it could be the best."""
 _MAX_SINGLE_RAISES: Final = 3
-"""How often a type that fails its verification gets one more node, before its count is searched in all orders."""
+"""How often a type that fails its verification gets a few more nodes, before its count is searched in all orders."""
 
 _FindProblem = Callable[[SurvivalCheck], PoolProblem | None]
 
@@ -223,16 +224,20 @@ class ReplacementSearch:
         if not (self.uses_model and pool_type.name):
             return None
         self._estimators[pool_type.name] = CountEstimator(self.options, pool_type, self.survival)
-        risk_with = partial(self._risk, pool_type, FEW_ORDERS)
         lowest = self.min_count(pool_type)
         start = self._first_guess(pool_type, self._overhead)
-        if (count := first_passing(risk_with, start, self._most_to_try(pool_type, start))) is None:
+        search = self._search_near(pool_type, start)
+        if (count := search.fewest(start)) is None:
             return None
-        if count == start:
-            count = last_passing(risk_with, start, lowest)
         if count > lowest:
             self._overhead = count / max(self.options.count_by_requests(pool_type), 1)
-        return self._from_model(pool_type, count, risk_with(count - 1) if count > lowest else None)
+        return self._from_model(pool_type, count, search.limit(count, FEW_ORDERS))
+
+    def _search_near(self, pool_type: PoolType, count: int) -> CountSearch:
+        """Return a search whose steps lead to a count."""
+        step = count_step(count)
+        highest = count + max(self._most_to_try(pool_type, count) - count, 0) // step * step
+        return CountSearch(partial(self._risk, pool_type), min(self.min_count(pool_type), count), highest, step)
 
     def _risk(self, pool_type: PoolType, orders: int, count: int) -> EstimatedRisk | None:
         risk = self._estimators[pool_type.name].risk(count, orders)
@@ -246,11 +251,9 @@ class ReplacementSearch:
     def _with_margin(self, proposed: TypeResult) -> TypeResult:
         """Raise a proposal until it passes many orders. The simulation may lower one that the model is sure of."""
         pool_type = proposed.pool_type
-        risk_with = partial(self._risk, pool_type, MANY_ORDERS)
-        count = (
-            first_passing(risk_with, proposed.count, self._most_to_try(pool_type, proposed.count)) or proposed.count
-        )
-        risk = risk_with(count - 1) if count > self.min_count(pool_type) else None
+        search = self._search_near(pool_type, proposed.count)
+        count = search.raised(proposed.count, MANY_ORDERS) or proposed.count
+        risk = search.limit(count, MANY_ORDERS)
         if count > proposed.count:
             return self._from_model(pool_type, count, risk)
         if risk and risk.needs_bad_luck:
@@ -304,7 +307,8 @@ class ReplacementSearch:
         self._raises[pool_type.name] += 1
         can_grow = estimate.fits and not estimate.doubt and estimate.count < self.options.max_count(pool_type)
         if can_grow and self._raises[pool_type.name] <= _MAX_SINGLE_RAISES:
-            return self._assumed_to_fit(pool_type, estimate.count + 1, problem)
+            count = min(estimate.count + count_step(estimate.count), self.options.max_count(pool_type))
+            return self._assumed_to_fit(pool_type, count, problem)
         return self.fewest_nodes(pool_type.name)
 
     def fewest_nodes(self, type_name: str, *, in_all_orders: bool = True) -> TypeResult:

@@ -31,10 +31,11 @@ _MAX_EXACT: Final = 2**46
 """Below this amount (64Ti), a percentage in float64 rounds down to the same integer as in int64."""
 _MAX_SINGLE_UPDATES: Final = 12
 _MAX_SINGLE_EVALUATIONS: Final = 4
-_FREE_PODS = 7
-_FREE_RESOURCES_START = 8
+BALANCE_TERM: Final = 6
+FREE_PODS: Final = 7
+FREE_RESOURCES_START: Final = 8
 """Positions in the result of `node_terms`."""
-_scored_terms: Final = itemgetter(*range(_FREE_PODS))
+_scored_terms: Final = itemgetter(*range(FREE_PODS))
 
 
 class Arithmetic(Struct, frozen=True):
@@ -65,13 +66,19 @@ def _balance_score(cpu: Any, memory: Any, arithmetic: Arithmetic) -> Any:
 
 def node_terms(allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, arithmetic: Arithmetic) -> list[Any]:
     """Return what `ResourceFormula.evaluate` reads of one node or of many. The first three are indexed by resource."""
-    cpu = allocatable[CPU]
-    memory = allocatable[MEMORY]
-    used_cpu = requested[CPU]
-    used_memory = requested[MEMORY]
-    balance_score = _balance_score(used_cpu / cpu, used_memory / memory, arithmetic)
-    free_amounts = map(sub, allocatable, requested)
-    return [cpu, memory, used_cpu, used_memory, *non_zero, balance_score - 150, free_pods, *free_amounts]
+    scored = allocatable[CPU], allocatable[MEMORY], requested[CPU], requested[MEMORY]
+    return [*scored, *non_zero, balance_term(scored, arithmetic), free_pods, *map(sub, allocatable, requested)]
+
+
+def balance_term(terms: Any, arithmetic: Arithmetic) -> Any:
+    """Return the one term that is no sum over a node's pods, from the others."""
+    return _balance_score(terms[2] / terms[0], terms[3] / terms[1], arithmetic) - 150
+
+
+def pod_terms(requests: Floats, non_zero: Floats) -> Floats:
+    """Return what each of some pods adds to the terms of its node, apart from the `balance_term`, float64 (T, P)."""
+    zeros = np.zeros(requests.shape[1])
+    return np.array([zeros, zeros, requests[CPU], requests[MEMORY], *non_zero, zeros, zeros - 1, *-requests])
 
 
 class ResourceTable(LastingExtension):
@@ -200,7 +207,7 @@ class ResourceFormula(Struct, frozen=True, dict=True):
         if strategy not in ("LeastAllocated", "MostAllocated"):
             return None
         return cls(
-            [(_FREE_RESOURCES_START + request.column, float(request.amount)) for request in requests],
+            [(FREE_RESOURCES_START + request.column, float(request.amount)) for request in requests],
             fit_scoring,
             balanced_scoring if balanced_scoring and any(balanced_scoring[1:]) else None,
             is_most_allocated=strategy == "MostAllocated",
@@ -219,7 +226,7 @@ class ResourceFormula(Struct, frozen=True, dict=True):
         requests, fit_scoring, balanced_scoring = (
             self._as_arrays if arithmetic is ARRAY_OPS else (self.requests, self.fit, self.balanced)
         )
-        has_capacity = terms[_FREE_PODS] >= arithmetic.unity
+        has_capacity = terms[FREE_PODS] >= arithmetic.unity
         for position, amount in requests:
             has_capacity &= terms[position] >= amount
         cpu, memory, used_cpu, used_memory, scored_cpu, scored_memory, balance_offset = _scored_terms(terms)

@@ -5,9 +5,9 @@ from msgspec.structs import replace
 
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif import orders
+from kschedctl.whatif.arrays.exact_kinds import ExactKinds
 from kschedctl.whatif.arrays.lane import Lane
 from kschedctl.whatif.arrays.losses import pending_after_loss
-from kschedctl.whatif.arrays.pod_kinds import PodKinds
 from kschedctl.whatif.arrays.replicas import Replicas
 from kschedctl.whatif.arrays.start import lanes_for
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
@@ -36,7 +36,7 @@ def test_loss_is_that_of_the_simulation():
             judge.outcome(loss)
             if (bindings := judge.bindings(loss)) is None:
                 continue
-            lanes = lanes_for(PodKinds(cluster.session), cluster.api_state.order, bindings, ORDERS)
+            lanes = lanes_for(ExactKinds(cluster.session), cluster.api_state.order, bindings, ORDERS)
             decided = unless_undecided(pending_after_loss, cluster, Replicas(cluster), lanes, loss.nodes) or {}
             for lane in (lane for lane in lanes if lane.order in decided):
                 expected = placements(lane), {replica.pod.full_name for replica in decided[lane.order]}
@@ -75,7 +75,7 @@ def test_judge_simulates_only_the_orders_that_the_arrays_leave_open(cpu, is_doub
 
 def test_resource_that_a_later_trial_adds_changes_no_lane():
     cluster = settled([m.node("old"), m.node("n1"), *app("web", "old", "old")])
-    kinds = PodKinds(cluster.session)
+    kinds = ExactKinds(cluster.session)
     cluster.session.cluster.resources.column("example.com/gpu")
 
     lanes = [Lane(kinds, order) for order in ORDERS]

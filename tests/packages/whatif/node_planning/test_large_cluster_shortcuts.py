@@ -12,7 +12,8 @@ from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.node_planning import consolidation_bound
 from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_bound, movable_pods
 from kschedctl.whatif.node_planning.node_fit import pods_per_node, request_matrix, usable_nodes, usable_nodes_by_kind
-from kschedctl.whatif.node_planning.packing_model import Packing, PackingModel, true_cells
+from kschedctl.whatif.node_planning.packing import Packing, true_cells
+from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.plan_orders import PlanOrders
 from kschedctl.whatif.node_planning.present_safety import workloads_on, zone_loss_counts_on
 from kschedctl.whatif.orders import options_for_order

@@ -8,11 +8,13 @@ from msgspec.structs import replace
 
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.slack import SlackMeter
-from kschedctl.whatif.node_planning import cheapest_mix, packing_model
+from kschedctl.whatif.arrays.placement import NO_NODE
+from kschedctl.whatif.node_planning import cheapest_mix, packing_queue
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.mix_model import MixModel
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial
-from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel
+from kschedctl.whatif.node_planning.packing import Packing
+from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
 from kschedctl.whatif.orders import Question, attempts
 from kschedctl.whatif.simulate import SimulationSpec, simulate
@@ -133,7 +135,7 @@ def test_waves_overfill_no_node_and_place_about_as_many_pods_as_single_steps(mon
     is_lost = np.broadcast_to(model.zone == 0, (8, len(model.names)))
     pending_counts = []
     for min_pods in (0, 10**6):
-        monkeypatch.setattr(packing_model, "_MIN_PODS_FOR_WAVES", min_pods)
+        monkeypatch.setattr(packing_queue, "_MAX_EXACT_PODS", min_pods)
         after = Packing(model, 8).after_loss(is_lost)
         pending_counts.append((after.host == NO_NODE).sum(axis=1).mean())
         assert (after.free >= 0).all()

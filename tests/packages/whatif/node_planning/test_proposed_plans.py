@@ -10,9 +10,11 @@ from kschedctl import Cluster
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.operations.plan.shrink import ConsolidationQuestion, consolidate
 from kschedctl.whatif import cuts
-from kschedctl.whatif.node_planning import packing_model, proposed_removals, removal_check
+from kschedctl.whatif.arrays.placement import NO_NODE
+from kschedctl.whatif.node_planning import packing_queue, proposed_removals, removal_check
 from kschedctl.whatif.node_planning.estimated_risk import EstimatedRisk, RiskEstimator, is_modeled
-from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel
+from kschedctl.whatif.node_planning.packing import Packing
+from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.plan_orders import PlanOrders
 from kschedctl.whatif.node_planning.removal_search import RemovalSearch
 from kschedctl.whatif.risks.disruption import Disruption
@@ -191,7 +193,8 @@ def test_model_loses_a_zone_as_the_simulation_does(cpu, rules, pending, tmp_path
 
 @pytest.mark.parametrize("seed", range(3))
 def test_sample_of_nodes_leaves_a_pod_pending_only_if_no_node_fits(seed, tmp_path, monkeypatch):
-    monkeypatch.setattr(packing_model, "_MAX_SCORED_NODES", 3)
+    monkeypatch.setattr(packing_queue, "_MAX_SCORED_NODES", 3)
+    monkeypatch.setattr(packing_queue, "_SAMPLE_SIZE", 4)
     session = loaded(tmp_path, mixed(seed)).session
     model = PackingModel(simulate(session, session.scheduler.options, SimulationSpec()).simulator)
     is_lost = np.random.default_rng(seed).random((40, len(ZONES))) < 0.4
@@ -200,12 +203,12 @@ def test_sample_of_nodes_leaves_a_pod_pending_only_if_no_node_fits(seed, tmp_pat
 
     pending = np.argwhere(after.host == NO_NODE)
     assert 0 < len(set(pending[:, 0])) < 40
-    assert not any(after.choices(pod)[order] for order, pod in pending)
+    assert not any(after.choices([pod])[order] for order, pod in pending)
     for order, hosts in enumerate(after.host):
-        gained = np.bincount(hosts[hosts >= 0], model.request[0, hosts >= 0], len(ZONES))
-        gained -= np.bincount(model.host, model.request[0], len(ZONES))
+        gained = np.bincount(hosts[hosts >= 0], model.request[1, hosts >= 0], len(ZONES))
+        gained -= np.bincount(model.host, model.request[1], len(ZONES))
         assert not is_lost[order, hosts[hosts >= 0]].any()
-        assert (after.free[0, order] == model.free[0] - gained)[~is_lost[order]].all()
+        assert (after.free[1, order] == model.free[1] - gained)[~is_lost[order]].all()
     assert (after.free >= 0).all()
 
 
