@@ -89,8 +89,8 @@ def _stays_pending(lane: Lane, replica: Replica) -> bool:
     usable = lane.is_open & kind.usable
     if not usable.any():
         return True
-    could_give_way = (usable[lane.hosts] | (lane.hosts < 0)) & (kinds.hosts >= 0)
-    if (kinds.priorities[could_give_way] < replica.priority).any():
+    lower = kinds.pods_below(replica.priority)
+    if (usable[lane.hosts[lower]] | (lane.hosts[lower] == NO_NODE)).any():
         return False
     # Only a pod that it counts can even out the skew, and an equivalent one fits nowhere either.
     pods = kinds.cluster.pods

@@ -48,11 +48,17 @@ class ExactKinds(PodKinds):
         self.hosts = cluster.pods.node.copy()
         self.rules = RuleTable(cluster, self.framework, np.arange(len(self.hosts)))
         self._kinds: dict[int, PodKind] = {}
+        self._pods_below: dict[int, Ints] = {}
         self._new_claims: dict[object, int] = {}
 
+    def pods_below(self, priority: int) -> Ints:
+        """Return the bound pods that have a lower priority."""
+        if priority not in self._pods_below:
+            self._pods_below[priority] = np.flatnonzero((self._priorities < priority) & (self.hosts >= 0))
+        return self._pods_below[priority]
+
     @cached_property
-    def priorities(self) -> Ints:
-        """The priority of each pod, int64 (P,)."""
+    def _priorities(self) -> Ints:
         return np.array([record.priority for record in self.cluster.pods.records[: len(self.hosts)]], np.int64)
 
     @cached_property

@@ -3,9 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
+
+_STEPS: Final = 100
 
 ProblemWith = Callable[[int], object]
 """Returns what fails with a number of nodes, or None."""
+
+
+def count_step(pool_size: int) -> int:
+    """Return the smallest difference between two counts that is worth a trial. Orders of events differ by more."""
+    return max(pool_size // _STEPS, 1)
+
+
+def spare_count(pool_size: int) -> int:
+    """Return the nodes to keep beyond the model's count. In a large pool, a second verification would take long."""
+    return step if (step := count_step(pool_size)) > 1 else 0
 
 
 def first_passing(problem_with: ProblemWith, count: int, highest: int) -> int | None:

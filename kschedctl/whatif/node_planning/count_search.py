@@ -5,19 +5,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable
 from functools import partial
-from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.whatif.node_planning.bisection import first_passing, last_passing
 from kschedctl.whatif.node_planning.estimated_risk import FEW_ORDERS, EstimatedRisk
-
-_STEPS: Final = 100
-
-
-def count_step(pool_size: int) -> int:
-    """Return the smallest difference between two counts that is worth a trial. Orders of events differ by more."""
-    return max(pool_size // _STEPS, 1)
 
 
 class CountSearch:

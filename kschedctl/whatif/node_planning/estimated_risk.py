@@ -42,6 +42,8 @@ _LOSSES_IN_BATCHES: Final = 32
 _PODS_PER_BATCH: Final = 400_000
 """Several losses are tried at once while their orders have no more pods than this in all."""
 _PLAIN_FAILURE: Final = 0.9
+_OLD_FRAGILITY_SHARE: Final = 0.999
+"""The rest ranks the nodes that a change does not alter."""
 _MAX_EXACT_KINDS: Final = 200
 _SIZES_PER_DOUBLING: Final = 3
 """Among more kinds of pods, similar ones count alike in the choice of the losses to try."""
@@ -121,14 +123,15 @@ class RiskEstimator:
 
     def risk_of_removal(self, gone: tuple[str, ...], leaving: Sequence[str], orders: int) -> EstimatedRisk | None:
         """Return what seems to fail if some nodes are removed after others, whose drains are not repeated."""
-        after = self._drained(gone, orders).drained(self._rows(leaving))
-        return self._first_risk(Packing(self.model, orders), after)
+        before, fragility = self._drained(gone, orders)
+        return self._first_risk(Packing(self.model, orders), before.drained(self._rows(leaving)), fragility)
 
     def risk_of_move(self, copied: Sequence[str], leaving: Sequence[str], orders: int) -> EstimatedRisk | None:
         """Return what seems to fail if a node like each of the `copied` is added, and the `leaving` are drained."""
         today = Packing(self.model.with_copies(self._rows(copied)), orders)
         new_rows = range(len(self.model.names), len(today.model.names))
-        return self._first_risk(today, today.drained(self._rows(leaving), new_rows))
+        fragility = self._fragility(Packing(today.model, 1).without_pods(self._gives_way))
+        return self._first_risk(today, today.drained(self._rows(leaving), new_rows), fragility)
 
     def losses(self, packing: Packing) -> Iterator[tuple[Mask, Mask]]:
         """Yield the nodes of each likely loss, bool (S, N), and the pods that it leaves pending, bool (S, P)."""
@@ -151,14 +154,15 @@ class RiskEstimator:
             after = Packing(self.model, len(batch)).after_loss(is_lost)
             yield from compress(batch, (after.host == NO_NODE).any(axis=1))
 
-    def _drain(self, names: tuple[str, ...], orders: int) -> Packing:
-        return Packing(self.model, orders).drained(self._rows(names))
+    def _drain(self, names: tuple[str, ...], orders: int) -> tuple[Packing, Floats]:
+        packing = Packing(self.model, orders).drained(self._rows(names))
+        return packing, self._fragility(packing.without_pods(self._gives_way))
 
     def _rows(self, names: Sequence[str]) -> list[int]:
         return [self.model.row_of[name] for name in names]
 
-    def _first_risk(self, today: Packing, after: Packing) -> EstimatedRisk | None:
-        for event, packing, is_pending, lost_rows in self._trials(today, after):
+    def _first_risk(self, today: Packing, after: Packing, old_fragility: Floats) -> EstimatedRisk | None:
+        for event, packing, is_pending, lost_rows in self._trials(today, after, old_fragility):
             if (fails := is_pending.any(axis=1)).any():
                 losses = Counter(() if lost_rows is None else lost_rows[fails].tolist())
                 order, pod = np.argwhere(is_pending)[0]
@@ -171,12 +175,14 @@ class RiskEstimator:
                 )
         return None
 
-    def _trials(self, today: Packing, after: Packing) -> Iterator[tuple[DisruptionKind, Packing, Mask, Ints | None]]:
+    def _trials(
+        self, today: Packing, after: Packing, old_fragility: Floats
+    ) -> Iterator[tuple[DisruptionKind, Packing, Mask, Ints | None]]:
         """Yield each event with its result, the pods that it fails, bool (S, P), and any lost node of each order."""
         yield DisruptionKind.DRAIN, after, after.host == NO_NODE, None
         today = today.without_pods(self._gives_way)
         after = after.without_pods(self._gives_way)
-        for unit, is_lost, rows in self._likely_losses(after, _LOSSES_PER_ORDER):
+        for unit, is_lost, rows in self._likely_losses(after, _LOSSES_PER_ORDER, old_fragility):
             event = DisruptionKind.NODE_LOSS if unit is FailureUnit.NODES else DisruptionKind.ZONE_LOSS
             yield event, *self._new_losses(today, after, is_lost, unit), rows
         is_stuck = np.zeros(after.host.shape, bool)
@@ -185,10 +191,17 @@ class RiskEstimator:
                 is_stuck[:, pod] = is_full & (today.choices([pod]) > 0)
         yield DisruptionKind.ROLLOUT, after, is_stuck, None
 
-    def _likely_losses(self, packing: Packing, node_count: int) -> Iterator[tuple[FailureUnit, Mask, Ints | None]]:
-        """Yield the lost nodes, bool (S, N), of the likeliest failures, and for a node loss, each order's row."""
-        for rows in self._suspects(packing)[:node_count] if self._loses_nodes else ():
-            yield FailureUnit.NODES, rows[:, None] == np.arange(len(packing.model.names)), rows
+    def _likely_losses(
+        self, packing: Packing, node_count: int, old_fragility: Floats | float = 0
+    ) -> Iterator[tuple[FailureUnit, Mask, Ints | None]]:
+        """Yield the lost nodes, bool (S, N), of the likeliest failures, and for a node loss, each order's row.
+
+        The nodes that a change has made more fragile come first. A tight pool that it spares would hide them.
+        """
+        if self._loses_nodes:
+            suspicion = self._fragility(packing) - _OLD_FRAGILITY_SHARE * old_fragility
+            for rows in np.argsort(-suspicion, axis=1, kind="stable").T[:node_count]:
+                yield FailureUnit.NODES, rows[:, None] == np.arange(len(packing.model.names)), rows
         for zone in self._lost_zones:
             yield FailureUnit.ZONES, np.broadcast_to(packing.model.zone == zone, packing.is_open.shape), None
 
@@ -211,8 +224,10 @@ class RiskEstimator:
             self._old_zone_risks[key] = self._unaccepted(today.after_loss(is_lost, self._followed[unit]), unit)
         return self._old_zone_risks[key]
 
-    def _suspects(self, packing: Packing) -> Ints:
-        """Rank the nodes of each order by how few other nodes their pods have, (losses, S)."""
+    def _fragility(self, packing: Packing) -> Floats:
+        """Rate each node by how few other nodes its pods have, float64 (S, N)."""
+        if not self._loses_nodes:
+            return np.zeros(packing.is_open.shape)
         by_pod = np.zeros(packing.host.shape)
         for pods in self._protected_kinds:
             by_pod[:, pods] = (1 + packing.choices(pods))[:, None] ** -2
@@ -221,7 +236,7 @@ class RiskEstimator:
             np.bincount(hosts + np.int64(1), own, row_count)[1:]
             for hosts, own in zip(packing.host, by_pod, strict=True)
         ]
-        return np.argsort(-np.array(by_node), axis=1, kind="stable").T
+        return np.array(by_node)
 
     def _unaccepted(self, packing: Packing, unit: FailureUnit) -> Mask:
         """Return all pods of the workloads that have more pending ones than the tolerance accepts, bool (S, P)."""

@@ -30,8 +30,8 @@ _NEAR_MISS_PODS: Final = 2
 _MAX_SINGLE_TYPE_TRIALS: Final = 5
 _SAVING_TARGETS: Final = (0.15, 0.06, 0.02, 0.001)
 """The shares of the cost that a step tries to save."""
-_MAX_NODES_FOR_SMALL_SAVINGS: Final = 33
-"""In a larger mix, a node is under 3%. Orders differ by more, so the verification would add such a node again."""
+_NODES_IN_LARGE_MIX: Final = 34
+"""From this size, a node is under 3%. Orders differ by more, so the verification would add such a node again."""
 _TRIALS_PER_FORECAST: Final = 2
 _MARGINS_PER_MIX: Final = 4
 _MAX_MISSES: Final = 3
@@ -148,13 +148,15 @@ class MixSearch(Generic[_ResultT]):
 
     def economize_briefly(self) -> None:
         """Try each kind of saving once, and remove spare nodes. The relaxation cannot resize nodes for a loss."""
-        is_large = self.best_mix.sum() > _MAX_NODES_FOR_SMALL_SAVINGS and not self._space.requirements.must_survive
-        savings = _SAVING_TARGETS[:2] if is_large else _SAVING_TARGETS
-        fewer_nodes = self.best_mix.sum() // _MAX_NODES_FOR_SMALL_SAVINGS + 1 if is_large else 0
-        for saving in savings if self.best_mix.any() and not self._space.requirements.must_survive else ():
-            while self._try_next_mix(self._cheaper_mixes(saving, fewer_nodes)) and saving >= _SAVING_TARGETS[1]:
+        must_survive = self._space.requirements.must_survive
+        if (fewer_nodes := self.best_mix.sum() // _NODES_IN_LARGE_MIX + 1) > 1 and not must_survive:
+            while self._try_next_mix(self._cheaper_mixes(0, fewer_nodes), repairs_near_miss=False):
                 pass
-        while not is_large and (self._remove_nodes() or self._merge_nodes()):
+            return
+        for saving in _SAVING_TARGETS if self.best_mix.any() and not must_survive else ():
+            while self._try_next_mix(self._cheaper_mixes(saving)) and saving >= _SAVING_TARGETS[1]:
+                pass
+        while self._remove_nodes() or self._merge_nodes():
             pass
 
     def _merge_nodes(self) -> bool:
@@ -315,7 +317,7 @@ class MixSearch(Generic[_ResultT]):
     def _is_untried(self, node_mix: Ints) -> bool:
         return node_mix.tobytes() not in self._trials_by_mix
 
-    def _try_next_mix(self, candidate_mixes: Iterable[Ints]) -> bool:
+    def _try_next_mix(self, candidate_mixes: Iterable[Ints], *, repairs_near_miss: bool = True) -> bool:
         """Try the first new mix that the relaxation allows, and return whether it is the best so far."""
         for node_mix in filter(self._is_untried, candidate_mixes):
             if self._is_monotonic and (node_mix <= np.array(self._failed_mixes)).all(axis=1).any():
@@ -327,6 +329,7 @@ class MixSearch(Generic[_ResultT]):
                 previous_best_mix = self.best_mix
                 if (
                     sum(self._deficit(node_mix)) <= _NEAR_MISS_PODS
+                    and repairs_near_miss
                     and self.is_solved
                     and not self._repairs_one_loss(node_mix)
                 ):

@@ -18,6 +18,7 @@ from kschedctl.control_plane.workloads.release import Release
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.node_planning import mix_proposals
+from kschedctl.whatif.node_planning.bisection import count_step
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, meets_requirements
 from kschedctl.whatif.node_planning.mix_trials import MixTrial, SimulatedMix, pods_only_for_new_nodes
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
@@ -115,7 +116,13 @@ class MixSpace:
         problem = self.packing_problem([pod for pod in unscheduled if not pod.blocked_by_quota])
         problem = replace(problem, count=problem.count * demand_factor)
         avoided_zones = np.flatnonzero(np.isin(self.zone_names, mix_trial.failed)).tolist()
-        yield mix_proposals.add_covering_nodes(problem, node_mix, self.zone_by_column, avoided_zones)
+        covering_mix = node_mix
+        for _ in range(step := count_step(int(node_mix.sum()))):
+            if (covering_mix - node_mix).sum() < step:
+                covering_mix = mix_proposals.add_covering_nodes(
+                    problem, covering_mix, self.zone_by_column, avoided_zones
+                )
+        yield covering_mix
         # Inter-pod constraints may need a particular zone, or new nodes in all zones at once.
         zone_numbers = range(len(self.zone_names))
         all_zones_mix = node_mix

@@ -14,15 +14,15 @@ import numpy as np
 from numpy.typing import NDArray
 
 from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
-from kschedctl.control_plane.scheduler.plugins.resource_fast_path import FREE_PODS, FREE_RESOURCES_START
+from kschedctl.control_plane.scheduler.plugins.resource_fast_path import FREE_PODS
 from kschedctl.whatif.arrays.node_scores import NO_FIT, node_totals
 from kschedctl.whatif.arrays.placement import NO_NODE, Placement
+from kschedctl.whatif.node_planning.node_sample import NodeSample
 from kschedctl.whatif.node_planning.packing_model import PackingModel
 
 _MAX_EXACT_PODS: Final = 150
 _MAX_SCORED_NODES: Final = 100
 """Up to this size, a step costs about the same with a sample."""
-_SAMPLE_SIZE: Final = 48
 _NODES_PER_WAVE_POD: Final = 4
 _MAX_LOST_POINTS: Final = 2
 _DELAYS: Final = 16
@@ -71,18 +71,17 @@ class PackingQueue:
         self._ties = ties
         self._earlier_host = earlier_host
         self._reclaimable = reclaimable
-        is_ever_open = placement.is_open.any(axis=0)
-        self._open_count = int(is_ever_open.sum())
-        self._blocks = _blocks(model.peers, is_ever_open) if self._open_count > _MAX_SCORED_NODES else None
+        self._open_count = int(placement.is_open.any(axis=0).sum())
+        self._sample = NodeSample(placement, model) if self._open_count > _MAX_SCORED_NODES else None
 
     def run(self, orders: Ints, pods: Ints, keys: Sequence[NDArray[Any]]) -> None:
         """Schedule each pod in its order. The `keys` sort them as in `np.lexsort`, and the first is their arrival."""
         counts = np.bincount(orders, minlength=len(self._ties))
         sequence = np.lexsort((*keys, orders))
-        if self._blocks is None and counts.max() <= _MAX_EXACT_PODS:
+        if self._sample is None and counts.max() <= _MAX_EXACT_PODS:
             self._schedule_singly(_padded(pods[sequence], counts))
             return
-        size = max((self._open_count if self._blocks is None else len(self._blocks)) // _NODES_PER_WAVE_POD, 1)
+        size = max((self._sample.size if self._sample else self._open_count) // _NODES_PER_WAVE_POD, 1)
         delayed = np.argsort(sequence) + self._model.replica_number[pods] % _DELAYS * size
         queue = _padded(pods[np.lexsort((delayed, *keys[1:], orders))], counts, size)
         done = np.zeros_like(counts)
@@ -112,6 +111,8 @@ class PackingQueue:
     def _bind(self, orders: Ints, pods: Ints, rows: Ints) -> None:
         self._placement.host[orders, pods] = rows
         self._placement.add_usage(orders, pods, rows)
+        if self._sample:
+            self._sample.update(orders, rows)
 
     def _totals(self, orders: Ints, pods: Ints, rows: Ints | None, overdraft: Floats | None = None) -> Floats:
         """Return the `node_totals` with their ties broken. They are negative where a pod does not fit."""
@@ -128,7 +129,7 @@ class PackingQueue:
         """Schedule the first of the pods of each order, int64 (s, W), and return how many that are."""
         is_pod = wave != NO_NODE
         self._placement.host[orders[is_pod.nonzero()[0]], wave[is_pod]] = NO_NODE
-        rows = None if self._blocks is None else self._emptiest(orders, self._blocks)
+        rows = self._sample.rows(orders) if self._sample else None
         totals = self._totals(orders, wave, rows)
         wanted = totals.max(axis=2)
         columns, granted = _distinct_choices(totals)
@@ -149,13 +150,6 @@ class PackingQueue:
         workloads = self._model.workload[wave]
         is_repeated = np.tril(workloads[:, :, None] == workloads[:, None], -1).any(axis=2)
         return np.asarray(is_repeated & ~self._model.is_plain[wave])
-
-    def _emptiest(self, orders: Ints, blocks: Ints) -> Ints:
-        """Return the node of each block with the largest free share of its scarcer resource, int64 (s, M)."""
-        terms = self._placement.terms
-        shares = (terms[FREE_RESOURCES_START : FREE_RESOURCES_START + 2] / self._model.size[:, None]).min(axis=0)
-        shares = np.where(self._placement.is_open & (terms[FREE_PODS] > 0), shares, -1)[orders]
-        return np.asarray(blocks[np.arange(len(blocks)), shares.take(blocks, axis=1).argmax(axis=2)])
 
     def _may_fit(self, orders: Ints, pods: Ints) -> Mask:
         """Rule out the pods that are larger than every gap on their nodes. They need no step."""
@@ -186,15 +180,3 @@ def _distinct_choices(totals: Floats) -> tuple[Ints, Floats]:
         granted[:, place] = scores = own[orders, best]
         is_taken[orders, best] |= scores >= 0
     return columns, granted
-
-
-def _blocks(peers: Ints, is_open: Mask) -> Ints:
-    """Deal the nodes of each pool and zone into blocks, int64 (M, B). A short block repeats some of its nodes."""
-    rows = np.flatnonzero(is_open)
-    length = -(-len(rows) // _SAMPLE_SIZE)
-    blocks = []
-    for group in np.unique(peers[rows]):
-        own = rows[peers[rows] == group]
-        count = -(-len(own) // length)
-        blocks += [np.resize(own[start::count], length) for start in range(count)]
-    return np.array(blocks)

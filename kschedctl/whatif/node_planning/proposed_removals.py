@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from functools import cache, partial
-from itertools import chain, islice
-from typing import Final
+from itertools import islice
+from typing import Final, NamedTuple
 
 from kschedctl.control_plane.scheduler.cache.resource_index import CPU
 from kschedctl.objects.grouping import group_pairs
@@ -16,7 +16,8 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.pool_nodes import drain_effort
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
-from kschedctl.whatif.node_planning.count_search import CountSearch, count_step
+from kschedctl.whatif.node_planning.bisection import count_step, spare_count
+from kschedctl.whatif.node_planning.count_search import CountSearch
 from kschedctl.whatif.node_planning.estimated_risk import FEW_ORDERS, MANY_ORDERS, EstimatedRisk, RiskEstimator
 from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.removal_check import (
@@ -46,6 +47,14 @@ _SHARED_REASONS: Final = (KeepReasonCode.FAILURE, KeepReasonCode.RESTART)
 _Limit = Callable[[int], EstimatedRisk | None]
 
 
+class _Removals(NamedTuple):
+    """The `nodes` that can go, any `limits` at which that has stopped, and the `others` that are in other zones."""
+
+    nodes: tuple[str, ...]
+    limits: dict[str, _Limit]
+    others: list[str]
+
+
 class RemovalProposal:
     """The nodes that can go in the model.
 
@@ -67,6 +76,7 @@ class RemovalProposal:
         self.scale_down_rules = ScaleDownRules(today.api_state)
         self._model = model = PackingModel(today)
         today.session.free_caches()
+        self._has_margin = tolerance.is_required
         self._orders = MANY_ORDERS if tolerance.is_required else FEW_ORDERS
         self._pods = group_pairs((model.names[row], pod.pod) for row, pod in zip(model.host, model.pods, strict=True))
         estimator = RiskEstimator(today, model, tolerance)
@@ -85,13 +95,16 @@ class RemovalProposal:
         )
         kinds.sort(key=lambda names: -self.prices[names[0]] / model.size[0, model.row_of[names[0]]])
         chosen: list[str] = []
+        spare = set[str]()
         for done_count, names in enumerate(kinds):
             observer.progress("pools sized", done_count, len(kinds))
-            even, *uneven = self._by_open_zones(names, tuple(chosen))
-            further = list(chain(*uneven))
-            # Resizing a pool keeps its zones even. The two plans differ only if that saves notably more.
-            chosen += [*even, *further] if len(further) > max(_NOTABLE_SHARE * len(model.names), 1) else even
-        return chosen or self._any_single_node()
+            even, limits, others = self._evenly(names, tuple(chosen), self._orders)
+            chosen += even
+            self.limits |= limits
+            if limits and self._has_margin:
+                spare.update(even[max(len(even) - spare_count(len(names)), 1) :])
+            chosen += self._unevenly(others, tuple(chosen))
+        return [name for name in chosen if name not in spare] or self._any_single_node()
 
     def _any_single_node(self) -> list[str]:
         """Look further before saying that no node can go. In a tight cluster, that depends on a node's own pods."""
@@ -107,35 +120,46 @@ class RemovalProposal:
                 needed_kinds.add(kind)
         return []
 
-    def _by_open_zones(self, names: Sequence[str], gone: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
-        """Yield the nodes that can go from all zones in turn, and then from those that have more to spare."""
-        while True:
-            order = tuple(self._largest_zone_first(names, gone))
-            if not order:
-                yield ()
-                return
-            count, limit = self._removable_count(order, gone)
-            yield order[:count]
-            if count == len(order):
-                return
-            needed = order[count]
-            self.limits[needed] = limit
-            gone += order[:count]
-            names = [name for name in order[count:] if self._zone_of(name) != self._zone_of(needed)]
+    def _evenly(self, names: Sequence[str], gone: tuple[str, ...], orders: int) -> _Removals:
+        """Remove nodes from all their zones in turn, until one is needed."""
+        order = tuple(self._largest_zone_first(names, gone))
+        if not order:
+            return _Removals((), {}, [])
+        count, limit = self._removable_count(order, gone, orders)
+        if count == len(order):
+            return _Removals(order, {}, [])
+        needed = order[count]
+        others = [name for name in order[count:] if self._zone_of(name) != self._zone_of(needed)]
+        return _Removals(order[:count], {needed: limit}, others)
 
-    def _removable_count(self, order: tuple[str, ...], gone: tuple[str, ...]) -> tuple[int, _Limit]:
+    def _unevenly(self, names: Sequence[str], gone: tuple[str, ...]) -> tuple[str, ...]:
+        """Go on in the zones that have more to spare, if that saves notably more. Resizing a pool keeps them even."""
+        for orders in dict.fromkeys((FEW_ORDERS, self._orders)):
+            removed: tuple[str, ...] = ()
+            limits: dict[str, _Limit] = {}
+            others = names
+            while others:
+                further, further_limits, others = self._evenly(others, gone + removed, orders)
+                removed += further
+                limits |= further_limits
+            if len(removed) <= max(_NOTABLE_SHARE * len(self._model.names), 1):
+                return ()
+        self.limits |= limits
+        return removed
+
+    def _removable_count(self, order: tuple[str, ...], gone: tuple[str, ...], orders: int) -> tuple[int, _Limit]:
         """Return how many of some nodes can go, and the risk of removing more."""
 
-        def risk_with(orders: int, kept: int) -> EstimatedRisk | None:
-            return self.risk(gone, order[: len(order) - kept], orders)
+        def risk_with(order_count: int, kept: int) -> EstimatedRisk | None:
+            return self.risk(gone, order[: len(order) - kept], order_count)
 
         step = count_step(len(order))
         most = len(order) - step
         search = CountSearch(risk_with, 0, most, step)
-        if risk_with(FEW_ORDERS, most) or risk_with(self._orders, most):
+        if risk_with(FEW_ORDERS, most) or risk_with(orders, most):
             kept = len(order)  # which is the usual result after the first kind
         else:
-            kept = search.raised(search.fewest(most) or 0, self._orders) or 0
+            kept = search.raised(search.fewest(most) or 0, orders) or 0
         return len(order) - kept, partial(search.limit, kept)
 
     def _largest_zone_first(self, names: Sequence[str], chosen: Sequence[str]) -> list[str]:

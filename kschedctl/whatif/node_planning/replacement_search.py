@@ -22,8 +22,14 @@ from kschedctl.objects.text.phrases import format_names
 from kschedctl.observer import SILENT, Observer
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
 from kschedctl.whatif.changes.replace_pool import ReplacePool
-from kschedctl.whatif.node_planning.bisection import first_passing, last_passing, passing_between
-from kschedctl.whatif.node_planning.count_search import CountSearch, count_step
+from kschedctl.whatif.node_planning.bisection import (
+    count_step,
+    first_passing,
+    last_passing,
+    passing_between,
+    spare_count,
+)
+from kschedctl.whatif.node_planning.count_search import CountSearch
 from kschedctl.whatif.node_planning.estimated_risk import FEW_ORDERS, MANY_ORDERS, EstimatedRisk
 from kschedctl.whatif.node_planning.pool_options import MAX_KEPT_CHECKS, PoolOptions
 from kschedctl.whatif.node_planning.proposed_counts import CountEstimator
@@ -254,6 +260,8 @@ class ReplacementSearch:
         search = self._search_near(pool_type, proposed.count)
         count = search.raised(proposed.count, MANY_ORDERS) or proposed.count
         risk = search.limit(count, MANY_ORDERS)
+        if risk and (spare := min(spare_count(count), self.options.max_count(pool_type) - count)):
+            return replace(self._from_model(pool_type, count + spare, risk), is_by_requests=False)
         if count > proposed.count:
             return self._from_model(pool_type, count, risk)
         if risk and risk.needs_bad_luck:

@@ -11,7 +11,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.operations.plan.shrink import ConsolidationQuestion, consolidate
 from kschedctl.whatif import cuts
 from kschedctl.whatif.arrays.placement import NO_NODE
-from kschedctl.whatif.node_planning import packing_queue, proposed_removals, removal_check
+from kschedctl.whatif.node_planning import node_sample, packing_queue, proposed_removals, removal_check
 from kschedctl.whatif.node_planning.estimated_risk import EstimatedRisk, RiskEstimator, is_modeled
 from kschedctl.whatif.node_planning.packing import Packing
 from kschedctl.whatif.node_planning.packing_model import PackingModel
@@ -194,7 +194,7 @@ def test_model_loses_a_zone_as_the_simulation_does(cpu, rules, pending, tmp_path
 @pytest.mark.parametrize("seed", range(3))
 def test_sample_of_nodes_leaves_a_pod_pending_only_if_no_node_fits(seed, tmp_path, monkeypatch):
     monkeypatch.setattr(packing_queue, "_MAX_SCORED_NODES", 3)
-    monkeypatch.setattr(packing_queue, "_SAMPLE_SIZE", 4)
+    monkeypatch.setattr(node_sample, "_MIN_SIZE", 4)
     session = loaded(tmp_path, mixed(seed)).session
     model = PackingModel(simulate(session, session.scheduler.options, SimulationSpec()).simulator)
     is_lost = np.random.default_rng(seed).random((40, len(ZONES))) < 0.4
