@@ -274,7 +274,7 @@ pod fields:
 - entries: PersistentVolumeClaimSpec.{dataSource,dataSourceRef,volumeAttributesClassName}
   class: assumed
   subject: New PVCs
-  reason: Their VolumeAttributesClass and any data source other than a PVC exist, and provisioning succeeds.
+  reason: Provisioning succeeds. Their VolumeSnapshot exists, unless an export shows otherwise.
 - entries: Container.image ImageVolumeSource.reference SecurityProfileOCI.ref PodSpec.imagePullSecrets
   class: assumed
   by: [pod-cannot-start, recorded-start-failure]

@@ -6,6 +6,7 @@ The denial leaves the preemptor pending. That is uncertain, because the schedule
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -16,10 +17,10 @@ from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.diagnosis.findings.registry import runs_on
 from kschedctl.diagnosis.findings.subjects import Disruptions
 from kschedctl.objects.admission_policies import ValidatingAdmissionPolicy
-from kschedctl.parallel import side_results
 from kschedctl.simulation.state.api_state import ApiState
-from kschedctl.whatif.risks.disruption import Disruption, FailureUnit
-from kschedctl.whatif.risks.effects import DisruptionKind
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.risks.disruption import Disruption
 
 
 @runs_on(Disruptions)
@@ -30,6 +31,8 @@ def denied_preemptions(disruptions: Disruptions) -> Iterator[Finding]:
         return
     if (priority := _lowest_protected_priority(disruptions.result.api_state)) is None:
         return
+    from kschedctl.parallel import side_results  # few clusters have such a policy
+
     preemptor_nodes = {record.pod.node_name for record in disruptions.displaced if record.priority > priority}
     for disruption in _disruptions(disruptions) if preemptor_nodes else ():
         if preemptor_nodes.isdisjoint(disruption.nodes(settled)):
@@ -63,7 +66,9 @@ def _lowest_protected_priority(api_state: ApiState) -> int | None:
 
 def _disruptions(disruptions: Disruptions) -> Iterator[Disruption]:
     """A scan of all risks tries the zones too."""
-    from kschedctl.whatif.risks.loss_simulator import possible_losses  # few clusters have such a policy
+    from kschedctl.whatif.risks.disruption import Disruption, FailureUnit
+    from kschedctl.whatif.risks.effects import DisruptionKind
+    from kschedctl.whatif.risks.loss_simulator import possible_losses
 
     tolerance = disruptions.survival
     zones = tolerance.zones or int(disruptions.restarted is not None)
