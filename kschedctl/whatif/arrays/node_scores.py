@@ -147,7 +147,8 @@ class _Step:
         width = int(widths.sum())
         domains = _cells(rules.domains.rows, tallies, hosts)
         domains = np.where(is_by_node.take(tallies), self._columns(owners, hosts), domains)
-        sums = np.bincount(owners * width + starts.take(tallies) + domains, weights, len(sizes) * width)
+        cells = owners * width + starts.take(tallies) + domains
+        sums = np.asarray(np.bincount(cells, weights, len(sizes) * width), float)
         for index in is_used.nonzero()[0].tolist():
             by_domain = sums.reshape(len(sizes), width)[:, starts[index] : starts[index] + widths[index]]
             by_domain[:, 0] = 0  # the nodes that lack the label, or that are not scored
@@ -167,13 +168,13 @@ class _Step:
             return by_domain[:, 1:]
         domains = self._rules.domains.rows[counts.tally_index]
         if self._rows_of_pod is None:
-            return by_domain.take(domains, axis=1)
+            return np.asarray(by_domain.take(domains, axis=1))
         first_cells = np.arange(0, by_domain.size, by_domain.shape[1])[:, None]
-        return by_domain.take(first_cells + domains.take(self._rows_of_pod[pods]))
+        return np.asarray(by_domain.take(first_cells + domains.take(self._rows_of_pod[pods])))
 
     def _filter(self, counts: _Counts, fits: Mask) -> None:
         tally = counts.tally
-        pods = counts.by_domain.any(axis=1).nonzero()[0]
+        pods = np.flatnonzero(counts.by_domain.any(axis=1))
         by_domain = counts.by_domain.take(pods, axis=0)
         most: Floats | int = 0
         if tally.effect is Effect.HARD_SPREAD:
@@ -205,7 +206,7 @@ class _Step:
         return np.asarray(has_node[:, 1:].sum(axis=1))
 
     def _add_affinity_scores(self, preferences: Sequence[_Counts], fits: Mask, totals: Floats) -> None:
-        pods = np.any([counts.by_domain.any(axis=1) for counts in preferences], axis=0).nonzero()[0]
+        pods = np.flatnonzero(np.any([counts.by_domain.any(axis=1) for counts in preferences], axis=0))
         raw = np.sum([self._by_node(counts, counts.by_domain[pods], pods) for counts in preferences], axis=0)
         own_fits = fits[pods]
         high = raw.max(axis=1, keepdims=True, where=own_fits, initial=raw.min(initial=0))
@@ -216,7 +217,7 @@ class _Step:
 
 def _cells(table: NDArray[Any], rows: Ints, columns: Ints) -> NDArray[Any]:
     """Return `table[rows, columns]`, several times faster."""
-    return table.take(rows * table.shape[1] + columns)
+    return np.asarray(table.take(rows * table.shape[1] + columns))
 
 
 @lru_cache(4)

@@ -125,7 +125,9 @@ class RuleTable:
         requested = usage.requested.T[self.resources]
         free_pods = nodes.allowed_pods - usage.pod_count
         self.node_terms: Floats = np.array(node_terms(allocatable, requested, usage.non_zero.T, free_pods, ARRAY_OPS))
-        self.pod_terms = pod_terms(requests.T[self.resources].astype(float), classes.non_zero[pod_class].T)
+        self.pod_terms = pod_terms(
+            requests.T[self.resources].astype(float), classes.non_zero[pod_class].T.astype(float)
+        )
         self.profile = framework.profile
         self.formula: ResourceFormula | None = None
         self.kind_of = np.zeros(len(pods), np.int64)

@@ -161,6 +161,8 @@ class MixSimulator:
             self._observer.progress("mixes verified in other orders", self._verified_count, None)
             self._verified_count += 1
             self._last_judge = LossJudge.after(planned, self.tolerance.mode)
+            if self.tolerance.is_required:  # a cut would make the whole search worthless
+                self._last_judge.budget = OrderBudget(self._options.orders, is_binding=False)
         return self._last_judge
 
     def addition(self, column: int, count: int) -> Change:

@@ -56,4 +56,5 @@ class NodeSample:
     def rows(self, orders: Ints) -> Ints:
         """Return the emptiest node of each block in some orders, int64 (s, M)."""
         places = self._free_shares.reshape(len(self._free_shares), self.size, -1).argmax(axis=2)[orders]
-        return self._rows.take(places + np.arange(0, len(self._rows), len(self._rows) // self.size))
+        first_places = np.arange(0, len(self._rows), len(self._rows) // self.size)
+        return np.asarray(self._rows.take(first_places + places))

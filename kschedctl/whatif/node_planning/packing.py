@@ -7,6 +7,7 @@ from copy import copy
 from typing import NamedTuple
 
 import numpy as np
+from numpy.typing import NDArray
 
 from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
 from kschedctl.control_plane.scheduler.plugins.resource_fast_path import FREE_PODS
@@ -25,7 +26,7 @@ class _Luck(NamedTuple):
         drain_turns: int64 (S, N), when each node is drained.
     """
 
-    arrivals: Floats
+    arrivals: NDArray[np.float32]
     ties: Floats
     drain_turns: Ints
 

@@ -106,7 +106,7 @@ class PackingModel:
     @cached_property
     def replica_number(self) -> Ints:
         """Each pod's position among those of its workload, int64 (P,)."""
-        return np.arange(len(self.pods)) - self.first_replica[self.workload]
+        return np.asarray(np.arange(len(self.pods)) - self.first_replica[self.workload])
 
     def arrivals(self, orders: int) -> NDArray[np.float32]:
         """Return when each pod arrives in each of some orders, (S, P). All packings share this table."""

@@ -79,6 +79,7 @@ class PlanOrders:
         self._shuffles_nodes = shuffles_nodes
         self._zone_trials: dict[str, Bindings] = {}
         self._pending_by_zone: dict[EventOrder, dict[str, list[Replica]]] = {}
+        self._survives_node_losses: set[EventOrder] = set()
         self._lessons = lessons or Lessons()
         self._observer = observer
         self._first = first
@@ -119,6 +120,20 @@ class PlanOrders:
         self._replay_zone_losses(moves)
         with moves.cluster_in(order) as moved:
             return not has_problem(moved)
+
+    def order_with_fatal_node_loss(self, survival: FailureTolerance) -> EventOrder | None:
+        """Return an order in which the arrays leave a cluster that a node loss breaks. Only a simulation shows that.
+
+        Most plans that fail do so then, and the zone losses of all orders cost more than these trials.
+        """
+        if not (survival.nodes and self._zone_trials) or (moves := self._moves) is None:
+            return None
+        for order in moves.orders:
+            with moves.cluster_in(order) as moved:
+                if self.fatal_failure(replace(survival, zones=0), moved, order):
+                    return order
+            self._survives_node_losses.add(order)
+        return None
 
     @cached_property
     def _moves(self) -> Moves | None:
@@ -164,7 +179,10 @@ class PlanOrders:
                 survival = replace(survival, zones=0)
         # A node loss moves far fewer pods than a zone loss, and most plans that fail do so already then.
         judge = LossJudge(moved, survival.mode, SILENT if order in self.all else self._observer, lessons=self._lessons)
-        failures = chain(judge.failures(replace(survival, zones=0)), judge.failures(replace(survival, nodes=0)))
+        nodes = 0 if order in self._survives_node_losses else survival.nodes
+        failures = chain(
+            judge.failures(replace(survival, nodes=nodes, zones=0)), judge.failures(replace(survival, nodes=0))
+        )
         failure = next(failures, None)
         if not failure and order not in self.all and survival.zones == 1 and self._repeats_zones(survival, moved):
             losses = possible_losses(moved, FailureUnit.ZONES, 1)

@@ -118,8 +118,9 @@ class RemovalCheck(Struct, frozen=True):
             return bool(failure or (tries_restarts and orders.broken_restart(smaller, order)))
 
         def problem_in(order: EventOrder) -> _T | None:
-            if orders.holds_in_arrays(order, partial(has_problem, order)):
-                return None
+            return None if orders.holds_in_arrays(order, partial(has_problem, order)) else simulated_problem(order)
+
+        def simulated_problem(order: EventOrder) -> _T | None:
             options = options_for_order(self.options, order)
             spec = orders.spec_for(order)
             # As for a pool's resize, safety must not depend on which node is drained first.
@@ -129,7 +130,10 @@ class RemovalCheck(Struct, frozen=True):
         others = orders.all if self.survival.is_required else orders.affordable
         if _closed_nodes(first).issuperset(first.nodes):
             others = []  # no pod moves and no free capacity goes, so they could only show today's risks
-        return problem_after(first, orders) or orders.first_problem(others, problem_in)
+        if (problem := problem_after(first, orders)) or not others:
+            return problem or None
+        suspect = orders.order_with_fatal_node_loss(self.survival)
+        return (suspect and simulated_problem(suspect)) or orders.first_problem(others, problem_in)
 
     def _needed_nodes(self, drained: DrainSimulation, orders: PlanOrders) -> dict[str, KeepReason]:
         return self._needed_for_pods(drained, orders) or self._needed_for_restarts(drained, orders)
