@@ -174,6 +174,7 @@ def counting_sentences(scenario: ScenarioResult) -> Iterator[str]:
     for checked in (pool for expectation in stated for pool in expectation.pools[:1]):
         if checked.name and checked.counting:
             shown.setdefault(checked.name, (checked.counting, checked.resource, checked.allocatable))
+    split = [name for name, (counting, _, _) in shown.items() if counting.is_split]  # it matters only for a ceiling
     for changed in scenario.impact.pools if scenario.impact and scenario.passed else ():
         if changed.name and changed.counting:
             shown.setdefault(changed.name, (changed.counting, "cpu", changed.after.allocatable.get("cpu", 0)))
@@ -185,7 +186,7 @@ def counting_sentences(scenario: ScenarioResult) -> Iterator[str]:
     if amounts:
         runs = f"CronJob{'s' * (len(cron_jobs) > 1)} {format_names(sorted(cron_jobs), 1)}"
         yield f"Unlike capacity, this counts a run of {runs}: {format_names(amounts, 2)}."
-    if split := [name for name, (counting, _, _) in shown.items() if counting.is_split]:
+    if split:
         yield f"Unlike capacity, this counts all parts of pool {format_names(split, 2)} together."
 
 

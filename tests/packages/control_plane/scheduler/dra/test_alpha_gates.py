@@ -74,7 +74,7 @@ def numbered(*values: int) -> ResourceSlice:
             id="no such key",
         ),
         pytest.param(
-            '[1, "a"]',
+            '[dyn(1), dyn("a")]',
             "distinctAttribute",
             f"evaluate derived attribute {NAME} on device drv/p1/d0 failed: "
             "expected list element at index 1 to be int64, got string",
