@@ -31,7 +31,9 @@ def resource(name, side="target", **amount):
 
 
 def custom(kind, name="jobs", side="target", **amount):
-    return {"type": kind.title(), kind: {"metric": {"name": name}, side: m.metric_amount(side, **amount)}}
+    source = {"metric": {"name": name}, side: m.metric_amount(side, **amount)}
+    described = {"describedObject": {"apiVersion": "v1", "kind": "Service", "name": "web"}} if kind == "object" else {}
+    return {"type": kind.title(), kind: source | described}
 
 
 CPU_TARGET = resource("cpu", averageUtilization=80)
