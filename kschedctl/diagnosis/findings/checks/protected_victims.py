@@ -17,9 +17,9 @@ from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.diagnosis.findings.registry import runs_on
 from kschedctl.diagnosis.findings.subjects import Disruptions
 from kschedctl.objects.admission_policies import ValidatingAdmissionPolicy
-from kschedctl.simulation.state.api_state import ApiState
 
 if TYPE_CHECKING:
+    from kschedctl.simulation.state.api_state import ApiState
     from kschedctl.whatif.risks.disruption import Disruption
 
 
