@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -14,10 +15,12 @@ from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.state.run_state import AppliedWorkload
 from kschedctl.simulation.store import Store
 from kschedctl.sources.operators.embedded_template import running_pods, staged_strategy
+
+if TYPE_CHECKING:
+    from kschedctl.simulation.state.api_state import ApiState
 
 
 def replaced_pods(api_state: Store, workload: Workload) -> list[Pod]:
