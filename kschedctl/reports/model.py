@@ -199,6 +199,7 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     commands: Annotated[list[str], doc("Shell commands for `nextStep`.")] = []
     next_step_first: Annotated[bool, doc("Whether `nextStep` precedes the fixes, which only work around it.")] = False
     next_step_tested: Annotated[bool, doc("Whether `nextStep` has passed a simulation.")] = False
+    next_step_stops_pods: Annotated[bool, doc("Whether `nextStep` stops running pods. Only before 0.17.")] = False
     alternative: Annotated[str, doc("What to do in place of adding nodes. May be empty.")] = ""
     stated_changes: Annotated[list[str], doc("The ends of the paths whose earlier values `text` gives.")] = []
     proposals: Proposals = []
