@@ -202,7 +202,7 @@ class _Step:
         domains = self._rules.domains.rows[counts.tally_index]
         domains = domains if self._rows_of_pod is None else domains.take(self._rows_of_pod)
         has_node = np.zeros(counts.by_domain.shape, bool)
-        has_node.reshape(-1)[domains * fits + np.arange(0, has_node.size, has_node.shape[1])[:, None]] = True
+        has_node.reshape(-1)[domains * fits + np.arange(0, has_node.size, len(has_node[0]))[:, None]] = True
         return np.asarray(has_node[:, 1:].sum(axis=1))
 
     def _add_affinity_scores(self, preferences: Sequence[_Counts], fits: Mask, totals: Floats) -> None:
