@@ -10,10 +10,11 @@ SERVED = {"v1": ["Pod"], "apps/v1": ["Deployment"]}
 
 
 def definition(version="v1", served=True):
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     spec = {
         "group": "monitoring.coreos.com",
         "names": {"kind": "ServiceMonitor"},
-        "versions": [{"name": version, "served": served}],
+        "versions": [{"name": version, "served": served, "storage": True, "schema": schema}],
     }
     name = "servicemonitors.monitoring.coreos.com"
     return m.manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", name, spec=spec)
