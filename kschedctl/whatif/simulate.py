@@ -521,8 +521,9 @@ def measured(growth: Grow, session: Session, spec: SimulationSpec) -> Grow:
     if not growth.needs_basis:
         return growth
     changes = [change for change in spec.changes if isinstance(change, _OBJECT_CHANGES)]
+    manifests = tuple(spec.manifests)  # a list would not equal the tuple of another caller
     before = SimulationSpec(
-        spec.manifests, spec.rollout, changes, count_excess_pods=True, ignore_pending=True, pruned=spec.pruned
+        manifests, spec.rollout, changes, count_excess_pods=True, ignore_pending=True, pruned=spec.pruned
     )
     question = (growth.workloads, before, session.scheduler.configuration)
     known = derived(session.objects, _known_bases)

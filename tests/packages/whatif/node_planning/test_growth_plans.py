@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.whatif import simulate
 from kschedctl.whatif.node_planning import cheapest_mix
 from tests.support import manifests as m
 from tests.support.autoscaled_nodes import karpenter
@@ -85,3 +86,12 @@ def test_large_plan_calls_a_tight_node_loss_unknown_unless_asked(monkeypatch, is
     report = Case(f"plan --grow 20% --fail-mode gone {options}", cluster).report()
 
     assert (report["verdict"], report["pools"][0]["nodeLoss"]["survives"]) == ("yes", survives)
+
+
+def test_plan_measures_the_cluster_once_for_its_growth(monkeypatch):
+    bases = []
+    measure = simulate.measure_basis
+    monkeypatch.setattr(simulate, "measure_basis", lambda *call: bases.append(call) or measure(*call))
+    Case("plan --grow 50%", [*NODES, *app("web", *"ab" * 3, cpu=1000)]).report()
+
+    assert len(bases) == 1
