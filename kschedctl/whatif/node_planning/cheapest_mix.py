@@ -152,10 +152,12 @@ class _Planner:
         """Return the model's mix if it works in the order of the input, or a generous one that fails there too."""
         if (space := modeled_space(self._space, self._baseline)) is None or (origin := self._origin()) is None:
             return None
-        model = MixModel(space, self._baseline, origin, self._mixes)
+        # In a large plan, a second verification would cost more than the search.
+        model = MixModel(
+            space, self._baseline, origin, self._mixes, verification=None if self._is_small else self._options
+        )
         start = self._baseline.mix
         if not self._is_small:
-            model.adopt_orders(self._options)  # a second verification would cost more than the search
             search = self._search_in(model, space, start, only_input_order=True)
             if model.has_hopeless_pods or not search.is_solved:
                 covering_mix = next(space.larger_mixes(search.best_mix, search.trial(search.best_mix)))

@@ -26,6 +26,8 @@ from kschedctl.whatif.arrays.placement import NO_NODE
 from kschedctl.whatif.node_planning.consolidation_bound import movable_pods
 from kschedctl.whatif.node_planning.packing import Packing, true_cells
 from kschedctl.whatif.node_planning.packing_model import PackingModel
+from kschedctl.whatif.node_planning.plan_orders import VERIFIED_ORDERS
+from kschedctl.whatif.orders import is_large_cluster
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -37,10 +39,10 @@ FEW_ORDERS: Final = 4
 MANY_ORDERS: Final = 96
 """A proposal passes all of these, so that it fails in about one order of a hundred."""
 _LOSSES_PER_ORDER: Final = 12
-_LOSSES_IN_BATCHES: Final = 32
-"""The nodes of one tight pool can fill a shorter list, and hide the losses of the others."""
 _PODS_PER_BATCH: Final = 400_000
 """Several losses are tried at once while their orders have no more pods than this in all."""
+_PODS_IN_ZONE_TRIALS: Final = 300_000
+"""Beyond this, a zone loss gets fewer orders. The more pods it moves, the less they differ."""
 _PLAIN_FAILURE: Final = 0.9
 _OLD_FRAGILITY_SHARE: Final = 0.999
 """The rest ranks the nodes that a change does not alter."""
@@ -115,6 +117,13 @@ class RiskEstimator:
         self._drained = lru_cache(2)(self._drain)
         self._old_zone_risks: dict[tuple[int, bytes], Mask] = {}
 
+    @classmethod
+    def for_drains(cls, today: Simulator, model: PackingModel, tolerance: FailureTolerance) -> RiskEstimator:
+        """Return an estimator for removals or moves. In a large cluster, a second verification would take long."""
+        if tolerance.is_required and is_large_cluster(today.session):
+            model.adopt_orders(today.session.scheduler.options, MANY_ORDERS)
+        return cls(today, model, tolerance)
+
     def _accepted_counts(self, tolerance: FailureTolerance, unit: FailureUnit) -> Floats:
         """Return how many pods the workload of each pod may lose in one kind of failure, (P,)."""
         ignored = tolerance.ignored_in(unit)
@@ -133,16 +142,18 @@ class RiskEstimator:
         fragility = self._fragility(Packing(today.model, 1).without_pods(self._gives_way))
         return self._first_risk(today, today.drained(self._rows(leaving), new_rows), fragility)
 
-    def losses(self, packing: Packing) -> Iterator[tuple[Mask, Mask]]:
-        """Yield the nodes of each likely loss, bool (S, N), and the pods that it leaves pending, bool (S, P)."""
+    def losses(self, packing: Packing, rivals: Mask) -> Iterator[tuple[Mask, Mask]]:
+        """Yield the nodes of each likely loss, bool (S, N), and the `rivals` that it leaves pending, bool (S, P)."""
         packing = packing.without_pods(self._gives_way)
         batch_size = max(_PODS_PER_BATCH // max(packing.host.size, 1), 1)
-        losses = self._likely_losses(packing, _LOSSES_IN_BATCHES if batch_size > 1 else _LOSSES_PER_ORDER)
+        hosts = np.isin(np.arange(len(packing.model.names)), packing.host[:, rivals])
+        node_count = min(_LOSSES_PER_ORDER, hosts.sum())
+        losses = self._likely_losses(packing, np.where(hosts, self._fragility(packing, rivals), -1), node_count)
         for unit, masks in group_pairs((unit, is_lost) for unit, is_lost, _ in losses).items():
             for start in range(0, len(masks), batch_size):
                 batch = masks[start : start + batch_size]
                 before = packing.repeated(len(batch))
-                result = before.after_loss(np.vstack(batch), self._followed[unit])
+                result = before.after_loss(np.vstack(batch), self._followed[unit] & rivals)
                 is_pending = self._unaccepted(result, unit) & (result.host == NO_NODE) & (before.host != NO_NODE)
                 yield from zip(batch, np.split(is_pending, len(batch)), strict=True)
 
@@ -182,7 +193,9 @@ class RiskEstimator:
         yield DisruptionKind.DRAIN, after, after.host == NO_NODE, None
         today = today.without_pods(self._gives_way)
         after = after.without_pods(self._gives_way)
-        for unit, is_lost, rows in self._likely_losses(after, _LOSSES_PER_ORDER, old_fragility):
+        # The nodes that a change has made more fragile come first. A tight pool that it spares would hide them.
+        suspicion = self._fragility(after) - _OLD_FRAGILITY_SHARE * old_fragility
+        for unit, is_lost, rows in self._likely_losses(after, suspicion, _LOSSES_PER_ORDER):
             event = DisruptionKind.NODE_LOSS if unit is FailureUnit.NODES else DisruptionKind.ZONE_LOSS
             yield event, *self._new_losses(today, after, is_lost, unit), rows
         is_stuck = np.zeros(after.host.shape, bool)
@@ -192,14 +205,10 @@ class RiskEstimator:
         yield DisruptionKind.ROLLOUT, after, is_stuck, None
 
     def _likely_losses(
-        self, packing: Packing, node_count: int, old_fragility: Floats | float = 0
+        self, packing: Packing, suspicion: Floats, node_count: int
     ) -> Iterator[tuple[FailureUnit, Mask, Ints | None]]:
-        """Yield the lost nodes, bool (S, N), of the likeliest failures, and for a node loss, each order's row.
-
-        The nodes that a change has made more fragile come first. A tight pool that it spares would hide them.
-        """
+        """Yield the lost nodes, bool (S, N), of the likeliest failures, and for a node loss, each order's row."""
         if self._loses_nodes:
-            suspicion = self._fragility(packing) - _OLD_FRAGILITY_SHARE * old_fragility
             for rows in np.argsort(-suspicion, axis=1, kind="stable").T[:node_count]:
                 yield FailureUnit.NODES, rows[:, None] == np.arange(len(packing.model.names)), rows
         for zone in self._lost_zones:
@@ -210,6 +219,9 @@ class RiskEstimator:
 
         Often only a small pool has a zone to spare. The pods of the other pools then need not be moved.
         """
+        if unit is FailureUnit.ZONES:
+            orders = max(_PODS_IN_ZONE_TRIALS // max(len(self.model.pods), 1), VERIFIED_ORDERS)
+            today, after, is_lost = today.first_orders(orders), after.first_orders(orders), is_lost[:orders]
         result = after.after_loss(is_lost, self._followed[unit])
         is_pending = self._unaccepted(result, unit)
         if is_pending.any():  # What fails without the plan too is an old risk, or an error of the model.
@@ -224,13 +236,14 @@ class RiskEstimator:
             self._old_zone_risks[key] = self._unaccepted(today.after_loss(is_lost, self._followed[unit]), unit)
         return self._old_zone_risks[key]
 
-    def _fragility(self, packing: Packing) -> Floats:
-        """Rate each node by how few other nodes its pods have, float64 (S, N)."""
+    def _fragility(self, packing: Packing, among: Mask | None = None) -> Floats:
+        """Rate each node by how few other nodes its pods have, or those `among` some rivals, float64 (S, N)."""
         if not self._loses_nodes:
             return np.zeros(packing.is_open.shape)
         by_pod = np.zeros(packing.host.shape)
         for pods in self._protected_kinds:
-            by_pod[:, pods] = (1 + packing.choices(pods))[:, None] ** -2
+            if among is None or among[pods[0]]:
+                by_pod[:, pods] = (1 + packing.choices(pods))[:, None] ** -2
         row_count = 1 + len(packing.model.names)  # the first is for `NO_NODE`
         by_node = [
             np.bincount(hosts + np.int64(1), own, row_count)[1:]

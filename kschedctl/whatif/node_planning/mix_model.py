@@ -7,7 +7,7 @@ it would refuse mixes that work, because nothing would correct that.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -19,7 +19,6 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.pods.replacement import replacement_pod
 from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.simulation.simulator import Simulator
@@ -34,7 +33,6 @@ from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial, Si
 from kschedctl.whatif.node_planning.packing import Packing
 from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.pending_forecast import ScoringPreferences
-from kschedctl.whatif.orders import DEFAULT_ORDERS, numbered_order
 from kschedctl.whatif.own_nodes import is_in_service, node_demands
 from kschedctl.whatif.simulate import SimulationResult
 
@@ -67,6 +65,22 @@ def modeled_space(space: MixSpace, baseline: SimulatedMix) -> MixSpace | None:
     return space.with_types(problem.shape[np.concatenate(list(map(problem.undominated_columns, zones)))])
 
 
+class _Rivals(NamedTuple):
+    """Some `pods`, bool (P,), that compete with no others, and the `columns` whose nodes they can use."""
+
+    pods: Mask
+    columns: Mask
+
+
+class _Outcome(NamedTuple):
+    """The part of a `MixTrial` for some rivals. `mean` is the number of pending pods over all orders and losses."""
+
+    pending: list[TrackedPod]
+    for_new_nodes: list[TrackedPod]
+    mean: float
+    failed: tuple[str, ...]
+
+
 class MixModel:
     """The pods that a plan must schedule, without their nodes, and an empty new node of each column.
 
@@ -76,6 +90,7 @@ class MixModel:
         origin: A simulation that has created all pods. It is continued with more nodes, so that each pod has one.
         mixes: Adds the nodes, and has the losses to survive.
         orders: The numbers of orders that a mix must pass in turn, if not those for a plan.
+        verification: Its options, if the first orders are to be its own.
 
     Attributes:
         has_hopeless_pods: Whether pods stay unscheduled next to an empty node of every column. Trials lack them.
@@ -88,6 +103,7 @@ class MixModel:
         origin: SimulationResult,
         mixes: MixSimulator,
         orders: Sequence[int] = (),
+        verification: SchedulingOptions | None = None,
     ) -> None:
         self._orders = orders or (_ORDERS_WITH_LOSSES if mixes.tolerance.is_required else _ORDERS)
         self._preempts = baseline.result.session.scheduler.options.preemption
@@ -118,37 +134,51 @@ class MixModel:
         self._is_replaced = np.array(list(map(is_recreated, pods)), bool)
         self._sample_rows = np.array([model.row_of.get(name, NO_NODE) for name in samples], np.int64)
         model.unbind(self._is_new)
+        if verification:
+            model.adopt_orders(verification, max(self._orders))
         arrivals = model.arrivals(max(self._orders))
         turns = {task.key: turn for turn, task in enumerate(origin.tried_pods)}
         arrivals[0] = [turns.get(key, len(turns)) / (len(turns) + 1) for key in keys]  # the order of the input
         was_pending = [task.key in turns and task.was_pending for task in self._tasks]
         arrivals[:, was_pending] = arrivals[0, was_pending] - 1
-
-    def adopt_orders(self, options: SchedulingOptions) -> None:
-        """Let pods arrive as in the orders of the verification, so that it seldom finds what the model could have."""
-        arrivals = self._model.arrivals(DEFAULT_ORDERS)
-        is_racing = np.array([not task.was_pending for task in self._tasks], bool)
-        for number in range(1, DEFAULT_ORDERS):
-            arrivals[number, is_racing] = _arrivals_in(numbered_order(options, number), self._tasks)[is_racing]
+        self._groups = list(_rival_groups(model, self._sample_rows))
+        self._outcomes: dict[tuple[int, bytes, int, bool], _Outcome] = {}
 
     def trial(self, node_mix: Ints, *, only_input_order: bool = False) -> tuple[MixTrial, None]:
         """Return what a mix leaves undone in the worst order. With `only_input_order`, no node is lost either."""
-        rows = np.repeat(self._sample_rows, node_mix)
-        if (rows == NO_NODE).any():
+        if (self._sample_rows[node_mix > 0] == NO_NODE).any():
             return MixTrial(self._pods, [], blocker="the model lacks a node type"), None
-        first_new = len(self._model.names)
-        model = self._model.with_copies(rows.tolist())
-        model.is_present[first_new:] = True
-        ties = self._ties(node_mix)
         for orders in (1,) if only_input_order else self._orders:
-            packing = Packing(model, orders, ties[:orders]).with_pods(self._is_new, preempts=self._preempts)
-            is_pending = (packing.host == NO_NODE) & self._counts
-            trial = self._worst_order(packing, is_pending, is_pending.sum() / orders)
-            if not (trial.unscheduled or only_input_order):
-                trial = self._worst_loss(packing) or trial
-            if trial.unscheduled:
+            groups = range(len(self._groups))
+            outcomes = [self._outcome(index, node_mix, orders, loses_nodes=not only_input_order) for index in groups]
+            if (trial := self._joined(outcomes)).unscheduled:
                 break
         return trial, None
+
+    def _joined(self, outcomes: Sequence[_Outcome]) -> MixTrial:
+        """Return all pods that fail without a loss, or else those of the worst loss."""
+        without_loss = [own for own in outcomes if own.pending and not own.failed]
+        worst = without_loss or sorted(outcomes, key=lambda own: -len(own.pending))[:1]
+        pending = [pod for own in worst for pod in own.pending]
+        for_new_nodes = [pod for own in outcomes for pod in own.for_new_nodes]
+        weight = sum(own.mean for own in without_loss or outcomes) / max(len(pending), 1)
+        return MixTrial(self._pods, for_new_nodes, pending, pending, worst[0].failed if worst else (), weight=weight)
+
+    def _outcome(self, index: int, node_mix: Ints, orders: int, *, loses_nodes: bool) -> _Outcome:
+        """Try one group with its share of a mix. Most mixes of a search differ only in the nodes of one."""
+        group = self._groups[index]
+        own_mix = node_mix * group.columns
+        if (key := (index, own_mix.tobytes(), orders, loses_nodes)) not in self._outcomes:
+            model = self._model.with_copies(np.repeat(self._sample_rows, own_mix).tolist())
+            model.is_present[len(self._model.names) :] = True
+            start = Packing(model, orders, self._ties(own_mix)[:orders])
+            packing = start.with_pods(self._is_new & group.pods, preempts=self._preempts)
+            counts = self._counts & (group.pods | ~self._is_new)
+            is_pending = (packing.host == NO_NODE) & counts
+            outcome = self._worst_order(packing, is_pending, counts, is_pending.sum() / orders)
+            loss = self._worst_loss(packing, group.pods) if loses_nodes and not outcome.pending else None
+            self._outcomes[key] = loss or outcome
+        return self._outcomes[key]
 
     def _ties(self, node_mix: Ints) -> Floats:
         """Give each node the same luck in every mix, or else a node of another pool would seem to matter."""
@@ -157,15 +187,15 @@ class MixModel:
             [np.random.default_rng(seed).random((count, max(self._orders))) for seed, count in counts.items()]
         ).T
 
-    def _worst_order(self, packing: Packing, is_pending: Mask, mean: float, failed: tuple[str, ...] = ()) -> MixTrial:
+    def _worst_order(
+        self, packing: Packing, is_pending: Mask, counts: Mask, mean: float, failed: tuple[str, ...] = ()
+    ) -> _Outcome:
         order = is_pending.sum(axis=1).argmax()
-        pending = self._tasks_of(is_pending[order])
         is_beyond_old_nodes = (packing.host[order] == NO_NODE) | (packing.host[order] >= len(self._model.names))
-        for_new_nodes = self._tasks_of(is_beyond_old_nodes & self._counts)
-        return MixTrial(self._pods, for_new_nodes, pending, pending, failed, weight=mean / max(len(pending), 1))
+        return _Outcome(self._tasks_of(is_pending[order]), self._tasks_of(is_beyond_old_nodes & counts), mean, failed)
 
-    def _worst_loss(self, packing: Packing) -> MixTrial | None:
-        losses = list(self._failing_losses(packing))
+    def _worst_loss(self, packing: Packing, rivals: Mask) -> _Outcome | None:
+        losses = list(self._failing_losses(packing, rivals))
         if not losses:
             return None
         is_lost, is_pending = max(losses, key=lambda loss: loss[1].sum(axis=1).max())
@@ -173,12 +203,12 @@ class MixModel:
         model = packing.model
         failed = model.names[rows[0]] if len(rows) == 1 else str(model.zones[model.zone[rows[0]]])
         mean = sum(int(pods.sum()) for _, pods in losses) / len(packing.host)
-        return self._worst_order(packing, is_pending, mean, (failed,))
+        return self._worst_order(packing, is_pending, self._counts & rivals, mean, (failed,))
 
-    def _failing_losses(self, packing: Packing) -> Iterator[tuple[Mask, Mask]]:
+    def _failing_losses(self, packing: Packing, rivals: Mask) -> Iterator[tuple[Mask, Mask]]:
         """Leave out the pods that no node could take after a loss. Whether they count is up to the simulation."""
         model = packing.model
-        for is_lost, is_pending in self._estimator.losses(packing) if self._estimator else ():
+        for is_lost, is_pending in self._estimator.losses(packing, rivals) if self._estimator else ():
             if is_pending.any():
                 has_other_node = ~is_lost @ model.usable.T
                 is_pending &= has_other_node[:, model.node_demands] & self._is_replaced
@@ -229,10 +259,17 @@ def _free_new_volumes(model: PackingModel, tasks: Mapping[Key, TrackedPod], api_
         model.give_new_volumes(pods, np.array(usable))
 
 
-def _arrivals_in(order: EventOrder, tasks: Sequence[TrackedPod]) -> Floats:
-    """Return when each pod arrives, from 0 to 1, as in `Informer.in_order_of_arrival`."""
-    ranks = [order.arrival_rank(task.workload, task.key) for task in tasks]
-    return np.unique(ranks, return_inverse=True)[1] / max(len(tasks), 1)
+def _rival_groups(model: PackingModel, sample_rows: Ints) -> Iterator[_Rivals]:
+    """Split the pods into groups that have no node in common. Those that no new node can help form the last."""
+    is_left = np.ones(len(model.pods), bool)
+    can_use = model.usable[:, sample_rows] & (sample_rows != NO_NODE)
+    for users in can_use.T:
+        if (pods := users[model.node_demands] & is_left).any():
+            pods = model.with_rivals(pods)
+            is_left &= ~pods
+            yield _Rivals(pods, can_use[np.unique(model.node_demands[pods])].any(axis=0))
+    if is_left.any():
+        yield _Rivals(is_left, np.zeros(len(sample_rows), bool))
 
 
 def _pending_count(fork: Simulator) -> int:

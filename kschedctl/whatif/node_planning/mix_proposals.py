@@ -46,7 +46,7 @@ def add_covering_nodes(
 
     Among equal nodes, prefer zones that are not `avoided_zones`, and then the zone with the fewest new nodes.
     """
-    coverage_shares = problem.coverage()
+    coverage_shares = problem.coverage() * problem.most.any(axis=0)  # a node that no pod can use has cpu too
     node_mix = node_mix.copy()
     missing_coverage = np.ones((len(coverage_shares), 1))
     while True:

@@ -151,6 +151,16 @@ class Packing(Placement):
         )
         return other
 
+    def first_orders(self, count: int) -> Packing:
+        """Return a view of some of the orders."""
+        other = copy(self)
+        other.host = self.host[:count]
+        other.terms = self.terms[:, :count]
+        other.node_states = self.node_states[:, :count]
+        other._luck = _Luck(self._luck.arrivals[:count], self._luck.ties[:count], self._luck.drain_turns[:count])
+        other.forget_domains()
+        return other
+
     def _copy(self, count: int = 1) -> Packing:
         other = copy(self)
         other.host = np.tile(self.host, (count, 1))

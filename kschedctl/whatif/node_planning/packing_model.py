@@ -17,9 +17,11 @@ from numpy.typing import NDArray
 from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
 from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.control_plane.scheduler.cache.resource_index import CPU, MEMORY
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.control_plane.scheduler.plugins.resource_fast_path import FREE_PODS
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.nodes.node_pools import pool_or_instance_type
+from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import Key
 from kschedctl.whatif.arrays.placement import NO_NODE, Placement
@@ -30,6 +32,8 @@ from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS
 from kschedctl.whatif.node_planning.consolidation_bound import movable_pods
 from kschedctl.whatif.node_planning.estimated_kinds import EstimatedKinds
 from kschedctl.whatif.node_planning.node_fit import usable_nodes_by_kind
+from kschedctl.whatif.node_planning.plan_orders import VERIFIED_ORDERS
+from kschedctl.whatif.orders import numbered_order
 
 
 class PackingModel:
@@ -115,6 +119,19 @@ class PackingModel:
             # As in the simulation, a workload's pods arrive together in every other order.
             times[1::2] = times[1::2, self.first_replica[self.workload]]
         return self._arrivals[:orders]
+
+    def adopt_orders(self, options: SchedulingOptions, count: int) -> None:
+        """Let the first of some orders be those of a verification, so that it seldom finds what the model could have.
+
+        See `Informer.in_order_of_arrival`.
+        """
+        names = [(pod.namespace, pod.name) for pod in self.pods]
+        by_name = sorted(range(len(names)), key=names.__getitem__)
+        workloads = [self.workloads[index] for index in self.workload]
+        for number, arrivals in enumerate(self.arrivals(count)[:VERIFIED_ORDERS]):
+            order = numbered_order(options, number) if number else EventOrder()
+            ranks = list(map(order.arrival_rank, workloads, names))
+            arrivals[sorted(by_name, key=ranks.__getitem__)] = np.arange(len(names)) / len(names)
 
     def usable_by(self, pod: int) -> Mask:
         """Return the nodes that a pod could use if they were empty, bool (N,)."""

@@ -8,6 +8,7 @@ only on the emptiest nodes of each pool and zone, and on all if they fit on none
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import ceil
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -24,6 +25,8 @@ _MAX_EXACT_PODS: Final = 150
 _MAX_SCORED_NODES: Final = 100
 """Up to this size, a step costs about the same with a sample."""
 _NODES_PER_WAVE_POD: Final = 4
+_WAVE_PER_USUAL_COUNT: Final = 1.4
+"""A wave ends at the first pod that must wait, so the scores of a much longer one would be wasted."""
 _MAX_LOST_POINTS: Final = 2
 _DELAYS: Final = 16
 """Replicas that arrive together are dealt into this many waves, since each must see where the others have gone."""
@@ -85,8 +88,12 @@ class PackingQueue:
         delayed = np.argsort(sequence) + self._model.replica_number[pods] % _DELAYS * size
         queue = _padded(pods[np.lexsort((delayed, *keys[1:], orders))], counts, size)
         done = np.zeros_like(counts)
+        usual_count = float(size)
         while len(active := np.flatnonzero(done < counts)):
-            done[active] += self._schedule_wave(active, queue[active[:, None], done[active, None] + np.arange(size)])
+            places = np.arange(min(ceil(_WAVE_PER_USUAL_COUNT * usual_count), size))
+            scheduled = self._schedule_wave(active, queue[active[:, None], done[active, None] + places])
+            done[active] += scheduled
+            usual_count = (usual_count + scheduled.mean()) / 2
 
     def _schedule_singly(self, queue: Ints, orders: Ints | None = None) -> None:
         """Schedule the first pods of some orders in one step, then the second ones, and so on."""

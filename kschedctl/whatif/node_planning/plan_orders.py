@@ -41,7 +41,7 @@ from kschedctl.whatif.risks.loss_simulator import possible_losses
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
-_ORDERS: Final = 12
+VERIFIED_ORDERS: Final = 12
 _CYCLES_PER_RESTART: Final = 4
 _ROLLED_PODS: Final = 1000
 """How many pods later rollouts move before the restarts are tried, over all orders."""
@@ -87,7 +87,7 @@ class PlanOrders:
         self._jobs = options.jobs
         self._restarts = restarts
         session = first.base_session
-        count = (options.orders or _ORDERS) if can_repeat(session, options, first.spec) else 1
+        count = (options.orders or VERIFIED_ORDERS) if can_repeat(session, options, first.spec) else 1
         self.all = [numbered_order(options, number) for number in range(1, count)]
         budget = OrderBudget(options.orders)
         size = max(len(restarts.workloads), len(session.loaded_pods) // 10, 1)

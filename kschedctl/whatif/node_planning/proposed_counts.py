@@ -28,7 +28,7 @@ class CountEstimator:
             self._samples = {zone: pool.add(pool_type, zone, 1, "low")[0].name for zone in pool.zones_for(pool_type)}
             fork.settle()  # for their DaemonSet pods
             model = PackingModel(fork, absent=self._samples.values())
-        self._estimator = RiskEstimator(options.before, model, tolerance)
+        self._estimator = RiskEstimator.for_drains(options.before, model, tolerance)
         self.risk = cache(self._risk)
 
     def _risk(self, count: int, orders: int) -> EstimatedRisk | None:

@@ -79,7 +79,7 @@ class RemovalProposal:
         self._has_margin = tolerance.is_required
         self._orders = MANY_ORDERS if tolerance.is_required else FEW_ORDERS
         self._pods = group_pairs((model.names[row], pod.pod) for row, pod in zip(model.host, model.pods, strict=True))
-        estimator = RiskEstimator(today, model, tolerance)
+        estimator = RiskEstimator.for_drains(today, model, tolerance)
         self.risk = cache(estimator.risk_of_removal)
         self.candidates = sorted(prices, key=lambda name: (self._effort([name]), -model.row_of[name]))
         self.limits: dict[str, _Limit] = {}

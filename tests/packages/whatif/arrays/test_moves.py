@@ -93,7 +93,7 @@ def test_cluster_after_the_move_is_that_of_the_simulation(run, changes):
 @pytest.mark.parametrize("seed", SEEDS[:2])
 def test_shrink_keeps_the_same_nodes_with_and_without_the_arrays(seed, monkeypatch):
     monkeypatch.setattr(plan_orders, "_ROLLED_PODS", 0)
-    monkeypatch.setattr(plan_orders, "_ORDERS", 4)
+    monkeypatch.setattr(plan_orders, "VERIFIED_ORDERS", 4)
     session = session_of(varied_cluster(seed, node_count=12))
     today = simulate(session, OPTIONS, SimulationSpec()).simulator
     accepted = {(unit, key): count for unit in FailureUnit for key, count in worst_losses(today, unit).items()}

@@ -11,8 +11,11 @@ from kschedctl.simulation.slack import SlackMeter
 from kschedctl.whatif.arrays.placement import NO_NODE
 from kschedctl.whatif.node_planning import cheapest_mix, packing_queue
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
+from kschedctl.whatif.node_planning.lower_bound import PackingProblem
 from kschedctl.whatif.node_planning.mix_model import MixModel
+from kschedctl.whatif.node_planning.mix_proposals import add_covering_nodes
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial
+from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.packing import Packing
 from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
@@ -20,7 +23,7 @@ from kschedctl.whatif.orders import Question, attempts
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.support import manifests as m
 from tests.support.builders import session
-from tests.support.node_planning import OPTIONS, node_type
+from tests.support.node_planning import OPTIONS, node_type, random_packing
 from tests.support.running_workloads import on_nodes
 from tests.support.whatif import objects
 
@@ -142,3 +145,53 @@ def test_waves_overfill_no_node_and_place_about_as_many_pods_as_single_steps(mon
         assert not is_lost[0, after.host[after.host != NO_NODE]].any()
 
     assert pending_counts[0] == pytest.approx(pending_counts[1], rel=0.1, abs=1)
+
+
+def two_pools(seed):
+    """Return a full cluster with a tainted pool, a release for both pools, and their node types."""
+    rng = random.Random(seed)
+    in_batch = {"tolerations": [{"operator": "Exists"}], "nodeSelector": {"pool": "batch"}}
+    cluster = [*CLUSTER, m.node("c", "z", tainted=True)]
+    release = [
+        m.deployment(f"app{index}", rng.randint(2, 5), m.pod_spec(rng.choice([700, 1500, 2500]), **rules))
+        for index, rules in enumerate([{}, in_batch, {}, in_batch])
+    ]
+    general, batch = objects([m.node("g", "z"), m.node("t", "z", tainted=True)])
+    types = [NodeType("general", template=general, price=2), NodeType("batch", template=batch, price=1)]
+    requirements = PlanRequirements(SimulationSpec(objects(release)), types, survive_nodes=1, wants_all_orders=True)
+    return session(cluster), OPTIONS, requirements
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_each_pool_is_tried_once_with_each_of_its_counts(monkeypatch, seed):
+    tried = []
+    with_pods = Packing.with_pods
+
+    def record(self, is_new, **options):
+        tried.append((is_new.tobytes(), len(self.model.names), len(self.host)))
+        return with_pods(self, is_new, **options)
+
+    monkeypatch.setattr(Packing, "with_pods", record)
+    found = find_cheapest_mix(*two_pools(seed))
+
+    assert (found.meets_requirements, found.holds_in_all_orders) == (True, True)
+    assert len({pods for pods, *_ in tried}) == 2
+    assert len(set(tried)) == len(tried)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_pools_cost_the_same_apart_as_together(monkeypatch, seed):
+    apart = find_cheapest_mix(*two_pools(seed))
+    monkeypatch.setattr(PackingModel, "with_rivals", lambda _, pods: np.ones_like(pods))
+
+    assert apart.mix == find_cheapest_mix(*two_pools(seed)).mix
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_covering_adds_no_node_that_no_pod_can_use(seed):
+    fields, _ = random_packing(seed, most=7)
+    fields["most"][:, seed % 2] = 0
+    problem = PackingProblem(**fields, free=np.zeros(2), evictable=False)
+    mix = add_covering_nodes(problem, np.zeros(2, np.int64), np.zeros(2, np.int64))
+
+    assert mix[seed % 2] == 0 < mix[1 - seed % 2]
