@@ -58,7 +58,8 @@ def test_no_step_adds_nodes_without_clearing_a_cause(trial, question):
     in_words = (COPY.search(step["text"]) for step in report["summary"]["steps"] if not step["label"])
     steps += ([{"add-node": {"like": match[1], "count": 3}}] for match in in_words if match)
     assume(steps)
-    command = command.replace("explain", "simulate --ignore-pending")  # Only that counts the pods of a manifest.
+    # Only `simulate` counts the pods of a manifest. For `explain`, a pod that needs preemption does not fit.
+    command = command.replace("explain", "simulate --ignore-pending --no-preemption")
 
     for entries in steps:
         without_nodes = [entry for entry in entries if "add-node" not in entry]

@@ -57,6 +57,16 @@ def test_newest_cause_is_in_the_headline_and_the_others_have_rows(command, age, 
     assert [row.cells[0] for row in screen.diagnostic.table.rows] == ["shop/new", f"shop/{older}"]
 
 
+@pytest.mark.parametrize("command", ["explain", "simulate", "preempt"])
+@pytest.mark.parametrize(("other_age", "leads"), [(12 * DAY, True), (20, False)])
+def test_cause_of_unknown_age_is_in_the_headline_if_the_others_are_forgotten(command, other_age, leads):
+    undated = pending("new", HUGE, 20)
+    del undated["metadata"]["creationTimestamp"]
+    screen = lawful_screen(f"{command} --no-fixes", [*NODES, pending("aaa", TYPO, other_age), undated])
+
+    assert ("shop/new" in headline(screen)) == leads
+
+
 @pytest.mark.parametrize("question", ["-n shop", "-f release.json"])
 @pytest.mark.parametrize(("own_age", "other_age"), [(20, 21), (44 * DAY, 1)])
 def test_asked_namespace_outranks_age(question, own_age, other_age):

@@ -23,6 +23,7 @@ from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.nodes.node_selection import SELECTOR_CHARS
 from kschedctl.objects.patches.json_patch import (
     Operation,
     apply_patch,
@@ -88,15 +89,20 @@ def commands_of_change(
         case Scale(_, replicas):
             return [kubectl.kubectl("scale", target, f"--replicas={replicas}")]
         case Cordon(node, cordoned):
-            return [kubectl.kubectl("cordon" if cordoned else "uncordon", node)]
+            return [kubectl.kubectl("cordon" if cordoned else "uncordon", *_node_words(node))]
         case LabelNodes(node, key, None):
-            return [kubectl.kubectl("label", "nodes", node, f"{key}-")]
+            return [kubectl.kubectl("label", "nodes", *_node_words(node), f"{key}-")]
         case LabelNodes(node, key, value):
             flags = ["--overwrite"] if live_object and key in live_object.metadata.labels else []
-            return [kubectl.kubectl("label", "nodes", node, f"{key}={value}", *flags)]
+            return [kubectl.kubectl("label", "nodes", *_node_words(node), f"{key}={value}", *flags)]
         case TaintNodes(node, taint, remove):
-            return [kubectl.kubectl("taint", "nodes", node, f"{taint}-" if remove else str(taint))]
+            return [kubectl.kubectl("taint", "nodes", *_node_words(node), f"{taint}-" if remove else str(taint))]
     return []
+
+
+def _node_words(target: str) -> list[str]:
+    """Nodes that a step has yet to add have no name, so its changes select them by a label."""
+    return ["-l", target] if SELECTOR_CHARS.search(target) else [target]
 
 
 def edits_claim_templates(change: Change) -> bool:

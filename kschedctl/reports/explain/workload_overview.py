@@ -232,15 +232,17 @@ def with_overview(
     """Replace the first workload's headline and evidence with the newest cause, the table and the `total`."""
     assert answer.cluster is not None
     form = overview_form(rows, answer.cluster, fixes)
-    if headline := _newest_cause(subject, rows[0].members[0].entry):
+    if headline := _newest_cause(subject, rows):
         form = replace(form, total=f"In all, {total}.")
     subject = replace(subject, result=headline or total, evidence=(), overview=form)
     return subject, replace(answer, fixes=fixes)
 
 
-def _newest_cause(subject: ScreenSubject, first: Blocked) -> str:
-    """State the cause of the first row. Without ages, or if all is long forgotten, no cause is news."""
-    if stuck_seconds(first) is None or Staleness.of(first).is_forgotten:
+def _newest_cause(subject: ScreenSubject, rows: Sequence[WorkloadRow]) -> str:
+    """State the cause of the first row, unless it is long forgotten. Without an age, all others must be."""
+    first, *others = (row.members[0].entry for row in rows)
+    is_newest = stuck_seconds(first) is not None or all(Staleness.of(entry).is_forgotten for entry in others)
+    if not is_newest or Staleness.of(first).is_forgotten:
         return ""
     causes = stated_causes(subject, Answer(simulated="no", blocked=[first]))
     return next(cause.statement.text for cause in causes if cause.entries)

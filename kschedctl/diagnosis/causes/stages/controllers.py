@@ -231,7 +231,7 @@ class NoController(StageCause, frozen=True, kw_only=True):
             return Wording("it has no controller, so nothing replaces it")
         return Wording(
             f"pod {self.workload.namespace}/{self.workload.name} has no controller, so nothing would recreate it",
-            ("kubectl drain refuses such a pod, and --force would delete it permanently.",),
+            ("A drain refuses such a pod, and --force would delete it permanently.",),
             "Ask the pod's owner to move it, or to agree to its deletion with --force",
         )
 

@@ -132,7 +132,7 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
         yield DRAIN_BLOCKED_BY_PDB.finding(
             message,
             sorted(workload_key(pdb.source) for pdb in pdbs),
-            evidence=["kubectl drain would not finish. This result assumes that the pods are evicted anyway."],
+            evidence=["The drain would not finish. This result assumes that the pods are evicted anyway."],
             settings=[Setting(object=named(pdb.source), path="/spec") for pdb in pdbs],
             blocks=dict.fromkeys(
                 drained_pod.workload
@@ -269,7 +269,7 @@ def hung_trials(disruptions: Disruptions) -> Iterator[Finding]:
 
 def _stuck_finding(pods: Sequence[Pod], weight: Weight) -> Finding:
     return DRAIN_STUCK_TERMINATING.finding(
-        f"kubectl drain would wait for {listed(pod.full_name for pod in pods)}, which "
+        f"the drain would wait for {listed(pod.full_name for pod in pods)}, which "
         f"{agreeing(pods, 'is', 'are')} stuck terminating",
         map(workload_key, pods),
         weight=weight,

@@ -8,10 +8,12 @@ from kschedctl.diagnosis.advice.change_commands import commands_of_step
 from kschedctl.diagnosis.advice.definitions import Definitions
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
+from kschedctl.objects.node import Taint
 from kschedctl.objects.patches.json_patch import add_op
 from kschedctl.reports.diagnostic.fix_steps import step_of_fix
 from kschedctl.reports.fixes.model import FixReport, FixStep
 from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import Cordon, LabelNodes, TaintNodes
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.writers.report_kinds import REPORT_KINDS
 from tests.gallery import causes
@@ -96,8 +98,24 @@ def test_large_pod_gets_one_reserved_node_where_others_would_take_several():
         return sum(change["entry"].get("add-node", {}).get("count", 0) for change in fix["changes"])
 
     assert (entry_kinds(reserved), node_count(reserved), reserved["proof"]) == ({"add-node", "taint"}, 1, "passes")
+    assert reserved["steps"][0]["commands"] == [
+        "kubectl taint nodes -l dedicated=large dedicated=large:PreferNoSchedule"
+    ]
     assert node_count(ordinary) > 2
     assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
+
+
+@pytest.mark.parametrize(("target", "words"), [("n1", "n1"), ("pool=web", "-l pool=web")])
+@pytest.mark.parametrize(
+    ("change", "arguments"),
+    [(Cordon, [False]), (LabelNodes, ["a", "b"]), (TaintNodes, [Taint(key="a", effect="NoSchedule")])],
+)
+def test_command_takes_a_selector_of_nodes_for_no_name(change, arguments, target, words):
+    step = ChangeStep(FixKind.SETTING, changes=(change(target, *arguments),))
+
+    ((command,),) = commands_of_step(step, Definitions(ManifestSet(), Store([])))
+
+    assert f" {words} " in f"{command} "
 
 
 @pytest.mark.parametrize(("volume_count", "is_hopeless"), [(3, True), (2, False)])

@@ -45,6 +45,12 @@ def test_overdue_pod_blocks_the_drain(route, phase):
     assert outcome(ROUTES[route](cluster(20, phase))) == ("no", [CODE])
 
 
+def test_finding_cannot_be_mistaken_for_a_command():
+    (finding,) = (each for each in ROUTES["drain"](cluster(20)).report()["findings"] if each["code"] == CODE)
+
+    assert not finding["message"].startswith("kubectl")
+
+
 @pytest.mark.parametrize("route", [route for route in ROUTES if route != "immediate"])
 def test_pod_that_is_slightly_late_does_not(route):
     assert outcome(ROUTES[route](cluster(1))) == ("yes", [])
