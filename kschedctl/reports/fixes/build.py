@@ -354,7 +354,7 @@ def _sources(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterator[
     edits = (
         change
         for step in steps
-        if not step.needs_person
+        if Trait.MANUAL not in step.kind.traits
         for change in step.changes
         if isinstance(change, JsonPatch | Scale)
     )

@@ -26,7 +26,6 @@ from kschedctl.diagnosis.advice.workload_changes import deletion_clause, patch_c
 from kschedctl.diagnosis.causes.base import RequestCut
 from kschedctl.diagnosis.causes.changes.rollouts import without_surge
 from kschedctl.diagnosis.causes.naming import title, titles
-from kschedctl.diagnosis.causes.owners import deployment_source
 from kschedctl.diagnosis.causes.pods.pod_affinity_fixes import preferred_patch
 from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.diagnosis.causes.resources.request_fixes import lower_request_patch, quantity_text
@@ -128,7 +127,6 @@ def _label_step(key: WorkloadKey, label: str, store: Store, definitions: Definit
         changes=tuple(changes),
         consequence=join_sentences(warning, deletion_clause(changes)),
         workloads=frozenset([key]),
-        change_in=_sources([key], definitions),
         evidence=(
             SuspectField(key, pointer(*template_path(key.kind), "metadata", "labels", label), now=labels[label]),
         ),
@@ -184,7 +182,6 @@ def _preferred_rules_step(helped: WorkloadKey, rules: Sequence[_Rule], definitio
         risk=Risk.TRADE_OFF,
         consequence=join_sentences(warning, _restart_warning(owners, definitions)),
         workloads=frozenset([helped]),
-        change_in=_sources(owners, definitions),
         evidence=() if is_others_decision else tuple(fields),
     )
 
@@ -265,7 +262,6 @@ def _cut_steps(helped: WorkloadKey, cut: RequestCut, missing: int, definitions: 
         consequence=join_sentences(warning, _restart_warning([neighbor], definitions)),
         is_last_resort=True,
         workloads=frozenset([helped]),
-        change_in=_sources([neighbor], definitions),
     )
     yield step
     if neighbor.kind == "Deployment" and value_at(definitions.document(target), "/spec/strategy/type") != "Recreate":
@@ -308,9 +304,3 @@ def _template(key: WorkloadKey, definitions: Definitions, kinds: Sequence[str] =
     if key.kind not in kinds or (live_object and live_object.metadata.controller):
         return None
     return value_at(definitions.document(Reference(*key)), pointer(*template_path(key.kind)))
-
-
-def _sources(keys: Sequence[WorkloadKey], definitions: Definitions) -> str:
-    """Name the Helm releases or GitOps sources that would undo an edit of some workloads in the cluster."""
-    live_objects = (definitions.live_object(Reference(*key)) for key in keys)
-    return format_names(sorted({source for obj in live_objects if obj and (source := deployment_source(obj))}), 2)

@@ -149,7 +149,6 @@ def _without_node_name(key: WorkloadKey, workload: TopLevel | None, definitions:
         consequence=f"first check that the pods need no data or hardware of {spec.node_name}",
         workloads=frozenset([key]),
         places=() if is_failed_pod else (str(key),),
-        change_in=deployment_source(workload),
     )
     yield (step,)
 

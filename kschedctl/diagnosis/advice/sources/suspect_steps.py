@@ -26,7 +26,6 @@ from kschedctl.diagnosis.advice.sources.milder_edits import milder_edit
 from kschedctl.diagnosis.advice.sources.workload_steps import widened_to_peers
 from kschedctl.diagnosis.advice.trials import Trials
 from kschedctl.diagnosis.advice.workload_changes import deletion_clause, patch_changes, pod_deletions
-from kschedctl.diagnosis.causes.owners import deployment_source
 from kschedctl.diagnosis.causes.stages.registry import cause_of_reason
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
@@ -209,7 +208,6 @@ def _patches(suspect: Suspect, question: TrialQuestion) -> Iterator[tuple[Worklo
 def suspect_step(suspect: Suspect, key: WorkloadKey, question: TrialQuestion) -> ChangeStep:
     """Return the step that corrects a suspect of a workload."""
     definitions = question.definitions
-    owner = Reference(*suspect.evidence[0].owner)
     changes: tuple[Change, ...] = ()
     for target, operations in _patches(suspect, question):
         changes += tuple(patch_changes(Reference(*target), operations, definitions))
@@ -219,10 +217,6 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: TrialQuestion) ->
         deletions = pod_deletions(definitions.pending_pods(Reference(*key)))
         changes += tuple(deletion for deletion in deletions if deletion not in changes)
     kind = suspect.kind or _default_kind(suspect)
-    live_object = definitions.live_object(owner) if definitions.file_of(owner) is None else None
-    source = deployment_source(live_object) if live_object else ""
-    if live_object and (controller := live_object.metadata.controller):
-        source = f"{controller.kind} {controller.name}"
     step = ChangeStep(
         kind,
         suspect.text,
@@ -233,7 +227,7 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: TrialQuestion) ->
     )
     places = (str(key),) if owners == {key} else ()
     consequence = join_sentences(suspect.note or _default_consequence(step), deletion_clause(changes))
-    return replace(step, consequence=consequence, change_in=source, places=places)
+    return replace(step, consequence=consequence, places=places)
 
 
 def _default_kind(suspect: Suspect) -> FixKind:

@@ -22,13 +22,12 @@ from kschedctl.diagnosis.advice.trials import Trials, without_preemption
 from kschedctl.diagnosis.advice.workload_changes import change_step, patch_changes
 from kschedctl.diagnosis.advice.workload_trial import WorkloadTrial
 from kschedctl.diagnosis.causes.base import key_of_named
-from kschedctl.diagnosis.causes.owners import deployment_source
 from kschedctl.diagnosis.causes.steps.candidate_fix import CandidateFix
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk, Trait
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.objects.patches.json_patch import Operation, to_document, value_at
-from kschedctl.objects.text.phrases import format_names, join_sentences
+from kschedctl.objects.text.phrases import join_sentences
 from kschedctl.whatif.changes.changes import AddNode, Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 
@@ -257,10 +256,7 @@ def _for_same_setting(
     ]
     if len(sharing) < 2:
         return None
-    references = [Reference(*other) for other in sharing]
-    live_objects = [definitions.live_object(reference) for reference in references]
-    sources = {deployment_source(obj) for obj in live_objects if obj}
-    patches_live_object = any(definitions.file_of(reference) is None for reference in references)
+    patches_live_object = any(definitions.file_of(Reference(*other)) is None for other in sharing)
     restarts = "the rollouts restart their pods" if patches_live_object else ""
     return replace(
         step,
@@ -270,7 +266,7 @@ def _for_same_setting(
         subject="",
         harms=frozenset(),  # The search works out the harms again for all the workloads.
         consequence=join_sentences(step.kind.consequence, restarts),
-        change_in=format_names(sorted(filter(None, sources)), 2),
+        change_in="",
         workloads=frozenset(sharing),
         places=tuple(map(str, sharing)),
         evidence=tuple(replace(evidence, owner=other) for other in sharing for evidence in step.evidence),

@@ -33,7 +33,7 @@ from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bound
 from kschedctl.simulation.eviction.disruption_budgets import PdbState, split_by_scale
 from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Delete
-from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
+from kschedctl.whatif.changes.object_changes import JsonPatch
 
 _CONTROLLER_LABELS: Final = ("batch.kubernetes.io/job-name", "job-name", "pod-template-generation")
 """Labels that only the pods of Jobs and DaemonSets have."""
@@ -103,7 +103,6 @@ def _relax_fixes(pdb_state: PdbState, second_replica: ChangeStep | None) -> Iter
             text=f"{second_replica.text}, and {lower_first(text)}",
             consequence="the application must support a second replica, and one pod can be down at a time",
             changes=(*second_replica.changes, *fix.changes),
-            change_in=_joined_change_in(second_replica, fix),
             scaled=second_replica.scaled,
             is_manual=second_replica.is_manual or fix.is_manual,  # one patch without the other would do harm
         )
@@ -283,24 +282,10 @@ def _patch_step(
     kind: FixKind, text: str, obj: TopLevel, operations: Sequence[Operation], note: str = ""
 ) -> ChangeStep:
     """Return a step that patches one object. If a controller owns the object, the user must edit that owner."""
-    owner = obj.metadata.controller
     return ChangeStep(
         kind,
         text,
         changes=(JsonPatch(Reference(type(obj).__name__, obj.namespace, obj.name).path, tuple(operations)),),
         consequence=note,
-        change_in=f"{owner.kind} {owner.name}" if owner else deployment_source(obj),
-        is_manual=owner is not None,
-    )
-
-
-def _joined_change_in(*steps: ChangeStep) -> str:
-    """Return the `change_in` text for merged steps: their common owner or deploy tool, or one for each object."""
-    if len({step.change_in for step in steps}) == 1:
-        return steps[0].change_in
-    return " and ".join(
-        f"{step.change_in} for the {reference_key(patch.reference).kind}"
-        for step in steps
-        for patch in step.changes
-        if step.change_in and isinstance(patch, JsonPatch)
+        is_manual=obj.metadata.controller is not None,
     )

@@ -32,7 +32,7 @@ class StepDescription(Struct, frozen=True, kw_only=True):
         is_manual: Whether the step has no command, for example because only the user knows the right value.
         evidence: The settings that the step corrects, with what shows that they are at fault.
         workloads: The workloads that must get their pods for the step to be worth its trade-off.
-        change_in: The owner, Helm release or GitOps source that would undo a change made with kubectl.
+        change_in: What would undo an edit of one pod's workload. For other steps, the report reads it from `changes`.
     """
 
     kind: FixKind
