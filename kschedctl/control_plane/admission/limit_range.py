@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
-from functools import partial
+from functools import partial, reduce
 from math import ceil
 from operator import gt, lt
 from typing import NamedTuple
@@ -17,7 +17,7 @@ from kschedctl.control_plane.admission.rejection import FieldProblem, LimitBreac
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
-from kschedctl.objects.meta import ResourceList
+from kschedctl.objects.meta import RawQuantity, ResourceList
 from kschedctl.objects.patches.json_patch import pointer
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pods.pod_requests import (
@@ -43,11 +43,37 @@ def _items_of_type(item_type: str, limit_ranges: Sequence[LimitRange]) -> Iterat
     return (item for limit_range in limit_ranges for item in limit_range.spec.limits if item.type == item_type)
 
 
+def _default_fields(item: LimitRangeItem, side: str) -> dict[str, ResourceList]:
+    """Return the fields that supply default `limits` or `requests`. The API server fills the first from the others."""
+    limits = {"default": item.default, "max": item.max}
+    return limits if side == "limits" else {"defaultRequest": item.default_request, **limits, "min": item.min}
+
+
 def item_defaults(limit_item: LimitRangeItem) -> tuple[ResourceList, ResourceList]:
-    """Return an item's default limits and requests, falling back on its `max` and `min`."""
-    limits = with_defaults(limit_item.default, limit_item.max)
-    requests = with_defaults(with_defaults(limit_item.default_request, limits), limit_item.min)
-    return limits, requests
+    """Return an item's default limits and requests."""
+    limits, requests = (_default_fields(limit_item, side).values() for side in ("limits", "requests"))
+    return reduce(with_defaults, limits), reduce(with_defaults, requests)
+
+
+class ContainerDefault(NamedTuple):
+    """An `amount` that containers get from a `field`, such as `max`, of an `item` of a LimitRange."""
+
+    limit_range: LimitRange
+    item: Setting
+    field: str
+    amount: RawQuantity
+
+
+def container_defaults(limit_ranges: Sequence[LimitRange], side: str) -> dict[str, ContainerDefault]:
+    """Return the `limits` or `requests` that `apply_limit_ranges` fills in, by resource."""
+    defaults: dict[str, ContainerDefault] = {}
+    for limit_range in limit_ranges:
+        for index, item in enumerate(limit_range.spec.limits):
+            for field, amounts in _default_fields(item, side).items() if item.type == "Container" else ():
+                setting = _setting(limit_range, "spec", "limits", index)
+                for resource, amount in amounts.items():
+                    defaults.setdefault(resource, ContainerDefault(limit_range, setting, field, amount))
+    return defaults
 
 
 def _with_default_resources(limits: ResourceList, requests: ResourceList, container: Container) -> Container:
@@ -119,13 +145,11 @@ def limit_range_problems(
         settings: tuple[Setting, ...] = (_setting(limit_range, *rule), field)
         if rule[-2] == "maxLimitRequestRatio":
             settings += (Setting(path=field.path.replace("/limits/", "/requests/")),)
-            item = limit_range.spec.limits[rule[2]]
-            resource = rule[-1]
-            default = item_defaults(item)[0].get(resource)
-            if default and written and len(limit_ranges) == 1 and _lacks_limit(written, subject, resource):
-                source = f"{'default' if resource in item.default else 'max'}.{resource}"
-                origin += f" with the default limit of {default} from {source}"
-                breach = replace(breach, default_limit=str(default), default_setting=source)
+            default = container_defaults(limit_ranges, "limits").get(rule[-1])
+            if default and default.limit_range is limit_range and written and _lacks_limit(written, subject, rule[-1]):
+                source = f"{default.field}.{rule[-1]}"
+                origin += f" with the default limit of {default.amount} from {source}"
+                breach = replace(breach, default_limit=str(default.amount), default_setting=source)
         problem = FieldProblem("", f"forbidden: {text}", hint, limit_range.name, origin, settings, breach=breach)
         problems.setdefault(text, problem)
     return list(problems.values())
@@ -157,34 +181,25 @@ def default_limit_problem(
     problem: FieldProblem, container: str, resource: str, request: str, limit_ranges: Sequence[LimitRange]
 ) -> FieldProblem:
     """Name the LimitRange that supplies the limit which a request exceeds."""
-    items = [
-        (limit_range, item)
-        for limit_range in limit_ranges
-        for item in limit_range.spec.limits
-        if item.type == "Container"
-    ]
-    for limit_range, item in (pair for pair in items if resource in item_defaults(pair[1])[0]):
-        field = "default" if resource in item.default else "max"
-        setting = f"{field}.{resource} of LimitRange {limit_range.full_name}"
-        hint = f"Set resources.limits.{resource} on container {container} to at least {request}, or raise {setting}"
-        for other, maximum in (
-            (other, other_item.max[resource]) for other, other_item in items if resource in other_item.max
-        ):
+    if (default := container_defaults(limit_ranges, "limits").get(resource)) is None:
+        return problem
+    limit_range = default.limit_range
+    source = f"{default.field}.{resource}"
+    setting = f"{source} of LimitRange {limit_range.full_name}"
+    hint = f"Set resources.limits.{resource} on container {container} to at least {request}, or raise {setting}"
+    for other in limit_ranges:
+        for maximum in (item.max[resource] for item in _items_of_type("Container", [other]) if resource in item.max):
             if parse_quantity(maximum) < parse_quantity(request):
                 hint = (
                     f"Set the {resource} request and limit of container {container} to at most {maximum}, or raise "
                     f"max.{resource} of LimitRange {other.full_name} and set a limit of at least {request}"
                 )
-        origin = f"container {container} sets no {resource} limit, so {setting} applies"
-        rule = _setting(limit_range, "spec", "limits", limit_range.spec.limits.index(item), field, resource)
-        settings = Setting(path=pointer(*field_tokens(problem.path), resource)), rule
-        source = f"{field}.{resource}"
-        limit = str(item_defaults(item)[0][resource])
-        breach = LimitBreach(f"container {container}", source, limit_range.full_name, resource, limit, source)
-        return replace(
-            problem, hint=hint, limit_range=limit_range.name, origin=origin, settings=settings, breach=breach
-        )
-    return problem
+    origin = f"container {container} sets no {resource} limit, so {setting} applies"
+    rule = replace(default.item, path=default.item.path + pointer(default.field, resource))
+    settings = Setting(path=pointer(*field_tokens(problem.path), resource)), rule
+    limit = str(default.amount)
+    breach = LimitBreach(f"container {container}", source, limit_range.full_name, resource, limit, source)
+    return replace(problem, hint=hint, limit_range=limit_range.name, origin=origin, settings=settings, breach=breach)
 
 
 def pvc_limit_range_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence[LimitRange]) -> str:

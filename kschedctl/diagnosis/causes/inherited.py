@@ -7,19 +7,20 @@ adds overhead, node selectors and tolerations, and a Kueue ResourceFlavor adds n
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
+from itertools import product
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.limit_range import container_defaults
 from kschedctl.control_plane.admission.refused_fields import containers_by_path
 from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
 from kschedctl.control_plane.workloads.queued_jobs import queued_job
 from kschedctl.control_plane.workloads.replacement_pods import controller_template_spec
 from kschedctl.objects.constraints import Toleration
-from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, RuntimeClass
 from kschedctl.objects.kueue import ResourceFlavor
 from kschedctl.objects.patches.json_patch import pointer, split_pointer, to_document, value_at
@@ -55,15 +56,19 @@ def written_spec(pod: Pod | AdmittedPod, objects: ObjectStore) -> PodSpec:
 
 
 def inherited_fields(spec: PodSpec, namespace: str, objects: ObjectStore | Store) -> Iterator[InheritedField]:
-    """Yield what a RuntimeClass and LimitRanges would add to a new pod. If a path repeats, its first field applies."""
+    """Yield what a RuntimeClass and LimitRanges would add to a new pod."""
     runtime_class = objects.find(RuntimeClass, spec.runtime_class_name or "")
     if runtime_class:
         yield from _runtime_class_fields(runtime_class)
     all_limit_ranges = objects.all(LimitRange) if isinstance(objects, Store) else objects.all(LimitRange).values()
     limit_ranges = [limit_range for limit_range in all_limit_ranges if limit_range.namespace == namespace]
-    for container_path, container in containers_by_path(spec).items():
-        for limit_range in limit_ranges:
-            yield from _limit_range_defaults(container_path, container, limit_range)
+    for side, usual_field in (("requests", "defaultRequest"), ("limits", "default")):
+        defaults = container_defaults(limit_ranges, side).items()
+        for (path, container), (resource, default) in product(containers_by_path(spec).items(), defaults):
+            # A container's own limit also serves as its request, so that resource gets no default request.
+            if resource not in container.resources.limits | getattr(container.resources, side):
+                source, usual = (field_of(default.item, field, resource) for field in (default.field, usual_field))
+                yield InheritedField(path + pointer("resources", side, resource), source, default.amount, usual)
 
 
 def _runtime_class_fields(runtime_class: RuntimeClass) -> Iterator[InheritedField]:
@@ -86,45 +91,6 @@ def overhead_source(runtime_class: str, resource: str) -> Setting:
 def inherited_field(path: str, spec: PodSpec, namespace: str, objects: ObjectStore) -> InheritedField | None:
     """Trace one field of a new pod to the RuntimeClass or LimitRange that sets it, if one does."""
     return next((field for field in inherited_fields(spec, namespace, objects) if field.path == path), None)
-
-
-def _limit_range_defaults(
-    container_path: str, container: Container, limit_range: LimitRange
-) -> Iterator[InheritedField]:
-    """Yield the requests and limits that a LimitRange supplies for a container, in their order of precedence."""
-    resources = container.resources
-    for index, item in enumerate(limit_range.spec.limits):
-        if item.type != "Container":
-            continue
-        item_field = field_of(limit_range, "spec", "limits", index)
-        limit_defaults = {"default": item.default, "max": item.max}
-        request_defaults = {"defaultRequest": item.default_request, **limit_defaults, "min": item.min}
-        # A container's own limit also serves as its request, so that resource gets no default request.
-        requested = resources.requests | resources.limits
-        yield from _defaults_for_unset(f"{container_path}/resources/requests", requested, item_field, request_defaults)
-        yield from _defaults_for_unset(
-            f"{container_path}/resources/limits", resources.limits, item_field, limit_defaults
-        )
-
-
-def _defaults_for_unset(
-    path: str, set_resources: Collection[str], item_field: Setting, amounts_by_field: Mapping[str, Mapping[str, Any]]
-) -> Iterator[InheritedField]:
-    """Yield a LimitRange item's amounts for the resources that a container does not set.
-
-    Args:
-        path: The container's requests or limits in the pod.
-        set_resources: The resources that need no default.
-        item_field: The item's place in its LimitRange.
-        amounts_by_field: The item's fields that can supply a default. The usual field precedes its fallbacks.
-    """
-    usual_field = next(iter(amounts_by_field))
-    for field, amounts in amounts_by_field.items():
-        for resource, amount in amounts.items():
-            if resource not in set_resources:
-                source = field_of(item_field, field, resource)
-                usual_source = field_of(item_field, usual_field, resource)
-                yield InheritedField(path + pointer(resource), source, amount, usual_source)
 
 
 class FieldSources:

@@ -57,12 +57,11 @@ def compare_running_pods(
 def _compare_inherited(pod: Pod, template: PodSpec, cluster: Store) -> Iterator[Mismatch]:
     """Yield the fields of the RuntimeClass and LimitRanges that no longer give what a running pod got from them."""
     pod_document = to_document(pod)
-    inherited_today = list(inherited_fields(template, pod.namespace, cluster))
-    first_field_by_path = {field.path: field for field in reversed(inherited_today)}
+    inherited_today = {field.path: field for field in inherited_fields(template, pod.namespace, cluster)}
     # Paths address containers by index, so they are not comparable if admission has injected a container.
     template_containers = [container.name for container in template.all_containers]
     has_same_containers = [container.name for container in pod.spec.all_containers] == template_containers
-    for path, field in first_field_by_path.items():
+    for path, field in reversed(inherited_today.items()):
         pod_value = value_at(pod_document, path)
         is_from_limit_range = "/resources/" in path
         if is_from_limit_range and (pod_value is None or not has_same_containers):
@@ -70,7 +69,7 @@ def _compare_inherited(pod: Pod, template: PodSpec, cluster: Store) -> Iterator[
         if not _is_same_value(pod_value, field.value):
             yield Mismatch(Setting(path=path), field.usual_source or field.source, required=pod_value)
     if has_same_containers:
-        yield from _lost_defaults(pod, template, first_field_by_path.keys(), cluster)
+        yield from _lost_defaults(pod, template, inherited_today.keys(), cluster)
     runtime_class = cluster.find(RuntimeClass, template.runtime_class_name or "")
     if runtime_class is not None:
         yield from _lost_tolerations(pod, template, runtime_class)

@@ -30,7 +30,6 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.meta import LabelSelector
 from kschedctl.objects.patches.json_patch import Operation, add_op, add_with_parents, remove_op
-from kschedctl.objects.selectors import lenient_selector
 
 _CONSTRAINTS_FIELD: Final = "topologySpreadConstraints"
 
@@ -109,23 +108,21 @@ def _relax_constraint(
             # The policy also helps in the next outage, so this fix ranks above the repair of a node.
             yield CandidateStep(FixKind.SPREAD_RELAX, fix_text, (patch,), cost_factor=0.7)
     needs_hash_key = HASH_LABEL in context.record.pod.labels and HASH_LABEL not in constraint.match_label_keys
-    if needs_hash_key and not _spreads_several_workloads(context, constraint):
+    if needs_hash_key and not _spreads_several_workloads(context, constraint_counts):
         fix_text = f"Set matchLabelKeys: [{HASH_LABEL}] for {spread_description}"
         operation = add_with_parents(context.document, HASH_LABEL, *constraint_path, "matchLabelKeys", "-")
         yield CandidateStep(FixKind.SPREAD_RELAX, fix_text, (PodPatch((operation,)),))
     yield _schedule_anyway(context, [constraint_index])
 
 
-def _spreads_several_workloads(context: FixContext, constraint: TopologySpreadConstraint) -> bool:
+def _spreads_several_workloads(context: FixContext, constraint_counts: HardConstraintCounts) -> bool:
     """Return whether a constraint also counts the pods of another Deployment or StatefulSet.
 
     Adding pod-template-hash to matchLabelKeys would silently stop counting such pods.
     """
-    selector = lenient_selector(constraint.label_selector)
     workload = context.ownership.root_owner(context.pod)
-    pods = (record.pod.source for record in context.cluster.pods.records if record.namespace == context.pod.namespace)
-    counted = (pod for pod in pods if pod and selector.matches(pod.metadata.labels))
-    owners = map(context.ownership.root_owner, counted)
+    counted = (context.cluster.pods.classes[index].pod.source for index in constraint_counts.weights.amounts)
+    owners = map(context.ownership.root_owner, filter(None, counted))
     return any(owner != workload and owner.kind in ("Deployment", "StatefulSet") for owner in owners)
 
 

@@ -13,17 +13,19 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
-from kschedctl.control_plane.admission.limit_range import apply_limit_ranges, limit_range_violations
+from kschedctl.control_plane.admission.limit_range import (
+    apply_limit_ranges,
+    container_defaults,
+    limit_range_violations,
+)
 from kschedctl.control_plane.workloads import Workload
 from kschedctl.control_plane.workloads.workload import pod_template
-from kschedctl.diagnosis.causes.naming import kubectl_command
 from kschedctl.diagnosis.causes.stages.quota_demand import QuotaDemand, limits_exceeded_at_peak
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pods.pod_requests import container_limits, container_requests, container_totals
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.reporting.wording import Wording
 from kschedctl.objects.text.phrases import format_names
 from kschedctl.simulation.session import Session
 
@@ -40,21 +42,18 @@ def charged_default(quota_entry: str, spec: PodSpec, limit_ranges: Sequence[Limi
     """Return what admission adds to a pod under one entry of a quota. An init container counts if it raises that."""
     resource = quota_entry.removeprefix("limits.").removeprefix("requests.")
     is_limit = quota_entry.startswith("limits.")
+    if (default := container_defaults(limit_ranges, "limits" if is_limit else "requests").get(resource)) is None:
+        return None
     amounts_of = container_limits if is_limit else container_requests
-    for limit_range in limit_ranges:
-        admitted = apply_limit_ranges(spec, [limit_range])
-        without_init = replace(admitted, init_containers=spec.init_containers)
-        totals = [container_totals(each, amounts_of).get(resource) for each in (admitted, without_init)]
-        charged = without_init if totals[0] == totals[1] else admitted
-        added = {
-            new.name: amount
-            for old, new in zip(spec.all_containers, charged.all_containers, strict=True)
-            if resource not in old.resources.limits and (is_limit or resource not in old.resources.requests)
-            if (amount := (new.resources.limits if is_limit else new.resources.requests).get(resource)) is not None
-        }
-        if added:
-            return ChargedDefault(limit_range, list(added), str(next(iter(added.values()))))
-    return None
+    admitted = apply_limit_ranges(spec, limit_ranges)
+    without_init = replace(admitted, init_containers=spec.init_containers)
+    totals = [container_totals(each, amounts_of).get(resource) for each in (admitted, without_init)]
+    names = [
+        own.name
+        for own in (spec.containers if totals[0] == totals[1] else spec.all_containers)
+        if resource not in own.resources.limits and (is_limit or resource not in own.resources.requests)
+    ]
+    return ChargedDefault(default.limit_range, names, str(default.amount)) if names else None
 
 
 def containers_phrase(names: Sequence[str], spec: PodSpec) -> str:
@@ -95,17 +94,16 @@ def explicit_limit(workload: Workload, demand: QuotaDemand, session: Session) ->
     return ExplicitLimit(resource, defaulted, highest, with_headroom or highest)
 
 
-def explicit_limit_advice(workload: Workload, demand: QuotaDemand, session: Session) -> Wording | None:
-    """Word the `explicit_limit`, for a report without a search."""
+def explicit_limit_advice(workload: Workload, demand: QuotaDemand, session: Session) -> str:
+    """Word the `explicit_limit`, for a report without a search. Only the search's tested step has a command."""
     if (explicit := explicit_limit(workload, demand, session)) is None:
-        return None
+        return ""
     resource, defaulted, highest, limit = explicit
     containers = containers_phrase([container.name for container in defaulted], demand.new_pod.spec)
     advice = f"Set a {resource} limit of at most {highest} on {containers}, if that covers its peak usage"
     if limit != highest:
         advice += f"; {limit} leaves quota for the next rollout"
-    commands = tuple(_set_limit_command(workload, container, resource, limit) for container in defaulted)
-    return Wording("", (), advice, commands)
+    return advice
 
 
 def _highest_limit(
@@ -136,11 +134,3 @@ def _highest_limit(
     if max(requests) > parse_quantity(limit) or any(limit_range_violations(pod_with(amount).spec, limit_ranges)):
         return None
     return limit
-
-
-def _set_limit_command(workload: Workload, container: Container, resource: str, limit: str) -> str:
-    """Return the command that sets a limit. It repeats the request, because an unset one would rise to the limit."""
-    target = f"{type(workload).__name__.lower()}/{workload.name}"
-    request = container.resources.requests.get(resource, "0")
-    amounts = (f"--limits={resource}={limit}", f"--requests={resource}={request}")
-    return kubectl_command("set", "resources", target, "-c", container.name, *amounts, namespace=workload.namespace)

@@ -49,7 +49,6 @@ from kschedctl.simulation.recorded.records import Records, loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.workloads.pod_creation import is_only_stored
-from kschedctl.whatif.changes.losses import with_price_of_restart
 
 if TYPE_CHECKING:
     from kschedctl.diagnosis.causes.stages.base import SettledState
@@ -80,7 +79,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     too_large: str = ""
     states_growth: bool = False
     used_today: Quantity | None = None
-    own_limit: Wording | None = None
+    own_limit: str = ""
     unstarted: Remark | None = None
     surplus: Remark | None = None
 
@@ -187,10 +186,6 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         if demand is None:
             return self
         own_limit = explicit_limit_advice(workload, demand, cluster.session)
-        if own_limit and cluster.result:  # The simulated template may not be the one in the cluster.
-            own_limit = replace(own_limit, commands=())
-        elif own_limit:
-            own_limit = with_price_of_restart(own_limit, store, entry.workload)
         totals = self._totals_at_peak(demand, cluster.session) if demand.old_pods else self.totals
         return replace(self, totals=totals, own_limit=own_limit)
 
@@ -355,12 +350,11 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         if self._holders:
             return self._holders.hint
         advice = self.reason.next_step or self.words.advice
-        return f"{self.own_limit.advice}. Otherwise, {lower_first(advice)}" if self.own_limit else advice
+        return f"{self.own_limit}. Otherwise, {lower_first(advice)}" if self.own_limit else advice
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
-        advice = self._holders or self.own_limit
-        return list(advice.commands) if advice else super().hint_commands()
+        return list(self._holders.commands) if self._holders else super().hint_commands()
 
 
 def _rising_usage_text(quota_title: str, total: QuotaShortage, used_today: Quantity) -> str:
