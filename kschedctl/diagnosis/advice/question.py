@@ -27,6 +27,7 @@ from kschedctl.diagnosis.advice.patch_target import PatchTarget
 from kschedctl.diagnosis.advice.pod_trial import PodTrial
 from kschedctl.diagnosis.causes.base import BlockCause
 from kschedctl.diagnosis.causes.lost_groups import zones_without_new_nodes
+from kschedctl.diagnosis.causes.pools.new_node_fixes import evacuated_group
 from kschedctl.diagnosis.causes.steps.candidate import CandidateSteps
 from kschedctl.diagnosis.causes.steps.candidate_fix import CandidateFix
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
@@ -350,18 +351,8 @@ class Failures(Struct, frozen=True, dict=True):
         return names | result.api_state.cordoned_nodes
 
     def evacuated_group(self, group_of: Callable[[Node], str | None]) -> str | None:
-        """Return the zone or pool that the user is evidently vacating, if any. `group_of` gives a node's zone or pool.
-
-        That is the case if the `closed_nodes` are exactly the nodes of one group. Closing a single node, or every
-        node of the cluster, shows no such intent.
-        """
-        nodes = self.session.cluster.nodes.objects
-        closed_groups = {group_of(node) for node in nodes if node.name in self.closed_nodes}
-        open_groups = {group_of(node) for node in nodes if node.name not in self.closed_nodes}
-        if len(self.closed_nodes) < 2 or len(closed_groups) != 1 or not open_groups:
-            return None
-        group = closed_groups.pop()
-        return None if group in open_groups else group
+        """Return the zone or pool that the `closed_nodes` vacate, if any."""
+        return evacuated_group(self.session.cluster.nodes.objects, self.closed_nodes, group_of)
 
     @cached_property
     def closed_zones(self) -> set[str | None]:

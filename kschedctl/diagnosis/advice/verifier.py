@@ -92,7 +92,7 @@ class FixVerifier:
             try:
                 edited_pod = self.apply(fork, steps)
                 evictions = [edit for edit in edits_of(steps) if isinstance(edit, PodEviction)]
-                evicted_pods = [_EvictedPod(self.evict(fork, edit), edit.is_recreated) for edit in evictions]
+                evicted_pods = [_EvictedPod(self._evict(fork, edit), edit.is_recreated) for edit in evictions]
                 fork.sync()
                 return self._verify_both_orders(fork, edited_pod, evicted_pods, allow_preemption=allow_preemption)
             except UnsupportedError:  # A candidate that cannot be simulated is not verified.
@@ -104,7 +104,7 @@ class FixVerifier:
         """Return where the pod and the replacements of the evicted pods go, or None if the pod gets no node.
 
         In a real cluster, the pod races with the replacements for the freed capacity. The pod must fit if it comes
-        first. The result also records whether it fits if it comes last.
+        first. If all pods fit in the other order too, the replacements get the nodes of that order.
         """
         with fork.fork() as pod_first_fork:
             verification = self._place_pod(pod, allow_preemption=allow_preemption)
@@ -128,9 +128,7 @@ class FixVerifier:
         displacements = tuple(
             PodDisplacement(
                 pod=evicted.deletion.pod.full_name,
-                source=evicted.deletion.pod.spec.node_name,
                 target_node=node,
-                fits_if_replaced_first=fits_if_replaced_first,
                 is_recreated=evicted.is_recreated,
                 new_node=None if node else new_node,
             )
@@ -221,15 +219,14 @@ class FixVerifier:
             fork.settle()
         return pod
 
-    def evict(
-        self, fork: Simulator, eviction: PodEviction, shutdown: ShutdownMode = ShutdownMode.IMMEDIATE
-    ) -> Deletion:
+    def _evict(self, fork: Simulator, eviction: PodEviction) -> Deletion:
         """Evict a running pod in a fork. The returned deletion has the pod's replacement, if it gets one."""
         cluster = self.session.cluster
         assert eviction.pod is not None
         node = cluster.nodes.names[cluster.pods.node[eviction.pod]]
         pod = fork.api_state.get_or_add_pod(running_pod(cluster.pods.records[eviction.pod].pod, node))
-        return fork.api_state.evict_pod(pod, shutdown, PodOrigin.DISPLACED if eviction.is_recreated else None)
+        origin = PodOrigin.DISPLACED if eviction.is_recreated else None
+        return fork.api_state.evict_pod(pod, ShutdownMode.IMMEDIATE, origin)
 
 
 def _with_owner_uids(pod: Pod) -> Pod:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from typing import Any
+
+from msgspec.structs import replace
 
 from kschedctl.diagnosis.advice.definitions import Definitions, change_target
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.diagnosis.causes.steps.edits import Reference
-from kschedctl.objects.patches.json_patch import Operation, apply_operation, split_pointer
+from kschedctl.objects.patches.json_patch import apply_patch, fitted_patch
 from kschedctl.objects.well_known import CORDON_TAINT
+from kschedctl.reports.fixes.edits import as_json, manifest_edit
 from kschedctl.reports.fixes.model import ManifestEdit
 from kschedctl.sources.manifests.manifest_edits import document_lines, text_edits
 from kschedctl.sources.parsing.line_map import path_text
@@ -77,23 +79,15 @@ class ClusterEditor:
         # A written status, such as that of a PDB or a quota, would contradict the new spec.
         if not operations or (document.data.get("status") and target.kind not in ("Node", "Pod")):
             raise _NoEditError
-        before = self._edited.get(target) or _patched(document.data, ())
-        after = self._edited[target] = _patched(before, operations)
+        before = self._edited.get(target) or as_json(document.data)
+        # The patch is for the completed object, so the file may lack a field's parents.
+        if len(fitted := fitted_patch(before, operations)) < len(operations):
+            raise _NoEditError
+        after = self._edited[target] = as_json(apply_patch(before, fitted))
         if isinstance(change, Cordon) and not change.cordoned and (taints := after["spec"].get("taints")):
             after["spec"]["taints"] = [taint for taint in taints if taint.get("key") != CORDON_TAINT]
         return [
-            ManifestEdit(
-                object=named(target.key),
-                file=document.position.file,
-                line=edit.layout.line,
-                last_line=edit.layout.last_line if edit.removed else None,
-                parent=path_text(edit.parent),
-                removed=edit.removed,
-                added=edit.added,
-                is_easy_to_find=edit.layout.is_easy_to_find,
-                is_shared=edit.layout.is_shared,
-                is_cluster_input=True,
-            )
+            replace(manifest_edit(edit, named(target.key), document.position.file), is_cluster_input=True)
             for edit in text_edits(document, before, after)
         ]
 
@@ -108,20 +102,3 @@ def _removal(target: Reference, document: ManifestDocument) -> ManifestEdit:
         removed=[f"{{kind: {target.kind}, metadata: {{name: {target.name}}}, ...}}"],
         is_cluster_input=True,
     )
-
-
-def _patched(data: Any, operations: Sequence[Operation]) -> Any:
-    """Return a patched copy. The patch is for the completed object, so the file may lack a field's parents."""
-    patched = json.loads(json.dumps(data))
-    try:
-        for operation in operations:
-            *tokens, last_token = split_pointer(operation["path"])
-            parent = patched
-            for token, child_token in zip(tokens, [*tokens, last_token][1:], strict=True):
-                if isinstance(parent, dict) and parent.get(token) is None:
-                    parent[token] = [] if child_token == "-" or child_token.isdigit() else {}
-                parent = parent[int(token) if isinstance(parent, list) else token]
-            apply_operation(patched, operation)
-    except (LookupError, TypeError) as error:
-        raise _NoEditError from error
-    return patched

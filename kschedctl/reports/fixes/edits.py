@@ -6,6 +6,8 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.diagnosis.causes.base import named
 from kschedctl.errors import Place
@@ -42,38 +44,36 @@ class ReleaseEditor:
         owner = named(key)
         place = document.place
         file = place.file or ""
-        before = self._patched_by_index.get(index) or _as_json(document.data)
+        before = self._patched_by_index.get(index) or as_json(document.data)
         patch = JsonPatch(patch.reference, manifest_operations(patch, before))
         try:
-            after = self._patched_by_index[index] = _as_json(apply_patch(before, patch.operations))
+            after = self._patched_by_index[index] = as_json(apply_patch(before, patch.operations))
         except (LookupError, TypeError):  # it patches a field that a default or another change adds
             added = list(map(describe_operation, patch.operations))
             yield ManifestEdit(object=owner, file=file, template=place.template, line=place.line, added=added)
             return
         for edit in text_edits(document, before, after):
+            reported = manifest_edit(edit, owner, file)
             if origin := _patched_at(document, patch, edit.parent) or _in_kustomization(file, owner, edit):
-                yield ManifestEdit(
-                    object=owner,
-                    file=origin.file or file,
-                    line=origin.line,
-                    parent=path_text(edit.parent),
-                    removed=edit.removed,
-                    added=edit.added,
-                    is_easy_to_find=False,
-                )
-                continue
-            yield ManifestEdit(
-                object=owner,
-                file=file,
-                template=place.template,
-                line=edit.layout.line,
-                last_line=edit.layout.last_line if edit.removed else None,
-                parent=path_text(edit.parent),
-                removed=edit.removed,
-                added=edit.added,
-                is_easy_to_find=edit.layout.is_easy_to_find,
-                is_shared=edit.layout.is_shared,
-            )
+                elsewhere = replace(reported, file=origin.file or file, line=origin.line, last_line=None)
+                yield replace(elsewhere, is_easy_to_find=False, is_shared=False)
+            else:
+                yield replace(reported, template=place.template)
+
+
+def manifest_edit(edit: TextEdit, owner: NamedObject, file: str) -> ManifestEdit:
+    """Report an edit of an object's text."""
+    return ManifestEdit(
+        object=owner,
+        file=file,
+        line=edit.layout.line,
+        last_line=edit.layout.last_line if edit.removed else None,
+        parent=path_text(edit.parent),
+        removed=edit.removed,
+        added=edit.added,
+        is_easy_to_find=edit.layout.is_easy_to_find,
+        is_shared=edit.layout.is_shared,
+    )
 
 
 def _in_kustomization(file: str, owner: NamedObject, edit: TextEdit) -> Place | None:
@@ -91,6 +91,6 @@ def _patched_at(document: ManifestDocument, fix_patch: JsonPatch, parent: FieldP
     )
 
 
-def _as_json(data: Any) -> Any:
+def as_json(data: Any) -> Any:
     """Return a copy that has lists for tuples, and in which YAML aliases are separate values."""
     return json.loads(json.dumps(data))

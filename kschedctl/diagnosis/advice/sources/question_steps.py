@@ -27,6 +27,7 @@ from kschedctl.diagnosis.advice.question import Failures
 from kschedctl.diagnosis.advice.trials import Trials
 from kschedctl.diagnosis.causes.changes.rollouts import without_surge
 from kschedctl.diagnosis.causes.lost_groups import retired_pools
+from kschedctl.diagnosis.causes.stages.quota_demand import surge_limits
 from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps, changes_of
@@ -39,7 +40,6 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.text.phrases import format_names, plural
 from kschedctl.objects.text.units import format_quantity
 from kschedctl.objects.well_known import CORDON_TAINT
-from kschedctl.simulation.controllers.deployment import resolve_fenceposts
 from kschedctl.simulation.nodes.lifecycle import lasting_taints
 from kschedctl.simulation.recorded.launch_failures import node_pool_failures
 from kschedctl.simulation.recorded.records import loaded_records
@@ -297,7 +297,4 @@ def surges(workload: Deployment | DaemonSet) -> bool:
     """Return whether a workload's maxSurge lets a rollout create a new pod before an old one is gone."""
     if isinstance(workload, DaemonSet):
         return bool(update_limits(workload, 1).surge)
-    if workload.spec.strategy and workload.spec.strategy.type == "Recreate":
-        return False
-    max_surge, _ = resolve_fenceposts(workload, replica_count(workload) or 0)
-    return bool(max_surge)
+    return bool(surge_limits(workload)[0])

@@ -23,6 +23,7 @@ from kschedctl.control_plane.workloads.controllers import is_static_pod
 from kschedctl.control_plane.workloads.replacement_pods import template_node_name
 from kschedctl.control_plane.workloads.revisions import outdated_pods
 from kschedctl.control_plane.workloads.stateful_set import REVISION_LABEL
+from kschedctl.control_plane.workloads.uneven_labels import selected_label_keys
 from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.diagnosis.causes.base import BlockedWorkload, named
 from kschedctl.diagnosis.causes.comparisons.nodes import compare_labels, compare_tolerations, compare_topology_keys
@@ -39,7 +40,6 @@ from kschedctl.objects.pods.pod_requests import pod_requests
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.reporting.mismatch import Distance, Mismatch
 from kschedctl.objects.reporting.report_object import Setting
-from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.session import Session
@@ -209,14 +209,9 @@ def _compare_node(spec: PodSpec, node: Node) -> Iterator[Mismatch]:
     return chain(compare_labels(spec, node), compare_topology_keys(spec, node), compare_tolerations(spec, node))
 
 
-def _selected_keys(spec: PodSpec) -> list[str]:
+def _selected_keys(spec: PodSpec) -> set[str]:
     """Return the node label keys in a pod's nodeSelector, required node affinity and spread constraints."""
-    keys = list(spec.node_selector or ())
-    affinity = required_node_affinity(spec)
-    if affinity is not None:
-        keys += [rule.key for term in affinity.node_selector_terms for rule in term.match_expressions]
-    keys += [constraint.topology_key for constraint in spec.topology_spread_constraints]
-    return keys
+    return selected_label_keys(spec).union(constraint.topology_key for constraint in spec.topology_spread_constraints)
 
 
 def _is_deliberate_taint(mismatch: Mismatch, node: Node, pods: Sequence[Pod]) -> bool:

@@ -19,7 +19,7 @@ from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.diagnosis.causes.managed_labels import is_managed_label
-from kschedctl.diagnosis.causes.nodes.taint_fixes import is_reserving_taint, untolerated_taints
+from kschedctl.diagnosis.causes.nodes.taint_fixes import is_reserving_taint
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, Reference
@@ -47,7 +47,7 @@ def idle_node_fixes(context: FixContext) -> Iterator[CandidateStep]:
     if is_daemon_set_pod(context.record.pod):
         return
     idle_nodes = _idle_nodes(context)
-    taints_by_node = {node.name: untolerated_taints(context, node) for node in idle_nodes}
+    taints_by_node = {node.name: context.untolerated_taints(node) for node in idle_nodes}
     tolerated_keys = _tolerated_taint_keys(context) if any(taints_by_node.values()) else set()
     nodes = [
         node

@@ -35,7 +35,7 @@ from kschedctl.objects.nodes.node_pools import node_pool
 from kschedctl.objects.nodes.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.objects.patches.json_patch import Operation, add_with_parents, remove_op, replace_op
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.pods.tolerations import is_tolerated, tolerates
+from kschedctl.objects.pods.tolerations import tolerates
 from kschedctl.objects.well_known import CORDON_TAINT, OUT_OF_SERVICE_TAINT
 from kschedctl.simulation.nodes.agents.lookup import removes_taint
 from kschedctl.simulation.recorded.records import loaded_records
@@ -104,7 +104,7 @@ def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps
     """
     rows_by_taints: dict[tuple[Taint, ...], list[int]] = {}
     for node_row in node_rows.tolist():
-        blocking_taints = untolerated_taints(context, context.cluster.nodes.objects[node_row])
+        blocking_taints = context.untolerated_taints(context.cluster.nodes.objects[node_row])
         if not any(is_removal_taint(taint.key) or taint.key == OUT_OF_SERVICE_TAINT for taint in blocking_taints):
             rows_by_taints.setdefault(blocking_taints, []).append(node_row)
     # The most promising set has the fewest taints, and then the most nodes.
@@ -123,18 +123,6 @@ def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps
 
 def _is_removed_by_pod(context: FixContext, taint: Taint) -> bool:
     return removes_taint(context.pod, context.cluster.objects.all(DaemonSet).values(), taint.key)
-
-
-def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
-    """Return the taints, other than a cordon, that keep the pod off a node."""
-    tolerations = context.spec.tolerations
-    return tuple(
-        taint
-        for taint in node.spec.taints
-        if taint.is_hard
-        and not (node.spec.unschedulable and taint.key == CORDON_TAINT)
-        and not is_tolerated(tolerations, taint, allow_comparison=context.allows_comparison_operators)
-    )
 
 
 def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -> Iterator[CandidateStep]:

@@ -19,6 +19,7 @@ from kschedctl.diagnosis.causes.pools.new_node_fixes import (
     needs_several_zones,
     new_node_objects,
     nodes_to_copy,
+    one_node_per_zone,
     volume_topology,
     zone_phrase,
 )
@@ -72,13 +73,8 @@ def larger_node_fixes(context: FixContext, closed_nodes: Collection[str]) -> Ite
         return  # An ordinary copy of that node would do.
     yield _larger_nodes_step(context, [best], factors_by_node[best.name], new_node_count=1)
 
-    source_by_zone = {best.metadata.labels.get(ZONE): best}
-    for node in others if needs_several_zones(context) else ():
-        has_same_cpu = node.status.allocatable.get("cpu") == best.status.allocatable.get("cpu")
-        if has_same_cpu and node_pool(node) == node_pool(best):
-            source_by_zone.setdefault(node.metadata.labels.get(ZONE), node)
-    if len(source_by_zone) > 1:
-        yield _larger_nodes_step(context, list(source_by_zone.values()), factors_by_node[best.name], new_node_count=1)
+    if needs_several_zones(context) and len(sources := one_node_per_zone(best, others)) > 1:
+        yield _larger_nodes_step(context, sources, factors_by_node[best.name], new_node_count=1)
 
 
 def _size_factors(context: FixContext, node: Node) -> dict[str, int] | None:

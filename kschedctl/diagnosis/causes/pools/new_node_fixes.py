@@ -9,7 +9,7 @@ The caller tests each candidate. A "row" is the index of a node in the node tabl
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -22,7 +22,6 @@ from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterSto
 from kschedctl.control_plane.scheduler.volumes.topology import affinity_terms
 from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.diagnosis.causes.lost_groups import nodes_of_failing_groups, retired_pools, zones_without_new_nodes
-from kschedctl.diagnosis.causes.nodes.taint_fixes import untolerated_taints
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ObjectCreation
@@ -71,7 +70,10 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
         return
     nodes = context.cluster.nodes.objects
     node_rows = _suitable_rows(context, np.arange(len(nodes)))
-    excluded_zones = _evacuated_zones(nodes, node_rows, closed_nodes) | zones_without_new_nodes(context.session)
+    excluded_zones = set[str | None](zones_without_new_nodes(context.session))
+    closed = [node for node in nodes if node.name in closed_nodes]
+    if zone := evacuated_group([*closed, *(nodes[row] for row in node_rows)], closed_nodes, _zone):
+        excluded_zones.add(zone)
     type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in excluded_zones])
     volume_labels = volume_topology(context)
     volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
@@ -84,7 +86,7 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
         if volume_conflict[row] and volume_labels:
             copies = [_NodeCopy(_with_topology(source, volume_labels), source)]
         elif spreads_over_zones:
-            copies = _one_copy_per_zone(source, [nodes[type_row] for type_row in type_rows])
+            copies = [_NodeCopy(node, node) for node in one_node_per_zone(source, (nodes[each] for each in type_rows))]
         else:
             copies = [_NodeCopy(source, source)]
         template = copies[0].template
@@ -92,14 +94,14 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
             yield _add_nodes_step(context, copies, names_location, new_node_count=1)
 
 
-def _one_copy_per_zone(source: Node, nodes: Iterable[Node]) -> list[_NodeCopy]:
-    """Return a copy of `source`, and then for each other zone a copy of a node with the same pool and cpu."""
+def one_node_per_zone(source: Node, nodes: Iterable[Node]) -> list[Node]:
+    """Return `source`, and then for each other zone a node with the same pool and cpu."""
     node_by_zone = {_zone(source): source}
     for node in nodes:
         has_same_cpu = node.status.allocatable.get("cpu") == source.status.allocatable.get("cpu")
         if has_same_cpu and node_pool(node) == node_pool(source):
             node_by_zone.setdefault(_zone(node), node)
-    return [_NodeCopy(node, node) for node in node_by_zone.values()]
+    return list(node_by_zone.values())
 
 
 def _pool_can_create(source: Node, template: Node) -> bool:
@@ -110,18 +112,19 @@ def _pool_can_create(source: Node, template: Node) -> bool:
     return template.metadata.labels.keys() == source.metadata.labels.keys() and len(regions) == 1
 
 
-def _evacuated_zones(
-    nodes: Sequence[Node], suitable_rows: Iterable[int], closed_nodes: Collection[str]
-) -> set[str | None]:
-    """Return the one zone that the user seems to be leaving, or an empty set.
+def evacuated_group(
+    nodes: Sequence[Node], closed_nodes: Collection[str], group_of: Callable[[Node], str | None]
+) -> str | None:
+    """Return the zone or pool that the user is evidently vacating, if any. `group_of` gives a node's zone or pool.
 
-    That zone has all of two or more `closed_nodes`, and the suitable nodes that remain are all in other zones.
+    That is the case if the `closed_nodes` are exactly the `nodes` of one group. Closing a single node, or every node,
+    shows no such intent.
     """
-    closed_zones = {_zone(node) for node in nodes if node.name in closed_nodes}
-    open_zones = {_zone(nodes[row]) for row in suitable_rows if nodes[row].name not in closed_nodes}
-    if len(closed_nodes) < 2 or len(closed_zones) != 1 or not open_zones:
-        return set()
-    return closed_zones - open_zones
+    closed_groups = {group_of(node) for node in nodes if node.name in closed_nodes}
+    open_groups = {group_of(node) for node in nodes if node.name not in closed_nodes}
+    if len(closed_nodes) < 2 or len(closed_groups) != 1 or not open_groups:
+        return None
+    return next(iter(closed_groups - open_groups), None)
 
 
 def _zone(node: Node) -> str | None:
@@ -165,10 +168,6 @@ def add_nodes_text(
     return f"{add}{nodes_text} to pool {pool}{size}"
 
 
-def _lacks_node_pool_object(context: FixContext, node: Node) -> bool:
-    return context.cluster.objects.find(NodePool, node.metadata.labels.get(NODE_POOL, "")) is None
-
-
 def zone_phrase(zone: str) -> str:
     """Return a zone's name for a sentence. A short name such as `a` or `2` gets the prefix "zone"."""
     return zone if "-" in zone else f"zone {zone}"
@@ -205,7 +204,8 @@ def _add_nodes_step(
             locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
 
     first_source = copies[0].source
-    fix_text = add_nodes_text(first_source, new_node_count, lacks_pool=_lacks_node_pool_object(context, first_source))
+    lacks_pool = context.cluster.objects.find(NodePool, first_source.metadata.labels.get(NODE_POOL, "")) is None
+    fix_text = add_nodes_text(first_source, new_node_count, lacks_pool=lacks_pool)
     if names_location and locations:
         fix_text += f" in {', '.join(locations)}"
     step = CandidateStep(
@@ -258,16 +258,8 @@ def add_nodes_like(
     if not type_rows:
         return None
     source_node = context.cluster.nodes.objects[type_rows[0]]
-    node_creation = ObjectCreation(new_node_objects(context, source_node, source_node, new_node_count))
-    return CandidateStep(
-        FixKind.NEW_NODE,
-        add_nodes_text(source_node, new_node_count, lacks_pool=_lacks_node_pool_object(context, source_node))
-        + text_suffix,
-        (node_creation,),
-        cost_factor=new_node_count,
-        explicit_changes=(AddNode(new_node_count, source_node.name, first=True),),
-        dedup_key="shape",
-    )
+    step = _add_nodes_step(context, [_NodeCopy(source_node, source_node)], False, new_node_count)
+    return replace(step, text=step.text + text_suffix, cost_factor=new_node_count, with_node_count=None)
 
 
 def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
@@ -329,7 +321,7 @@ def _own_workers(context: FixContext) -> list[Node]:
     nodes = [
         node
         for node in nodes
-        if all(taint.key.startswith("node.kubernetes.io/") for taint in untolerated_taints(context, node))
+        if all(taint.key.startswith("node.kubernetes.io/") for taint in context.untolerated_taints(node))
     ]
     workers = [node for node in nodes if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)]
     return workers or [node for node in nodes if not is_system_node(node)]

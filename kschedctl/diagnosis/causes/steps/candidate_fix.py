@@ -17,18 +17,14 @@ class PodDisplacement(Struct, frozen=True):
 
     Attributes:
         pod: The evicted pod's `namespace/name`.
-        source: The node that the pod leaves.
         target_node: The node that the pod's replacement gets, if any.
-        fits_if_replaced_first: Whether the fix also works if the replacement is scheduled first.
         is_recreated: Whether its controller replaces it.
         new_node: The node that an autoscaler adds for the replacement, if there is no `target_node` and new nodes
             count.
     """
 
     pod: str
-    source: str
     target_node: str | None
-    fits_if_replaced_first: bool
     is_recreated: bool
     new_node: str | None = None
 

@@ -32,7 +32,7 @@ from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateS
 from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.near_misses import Vocabulary, near_misses
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.patches.json_patch import apply_patch, to_document
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pods.tolerations import is_tolerated
@@ -69,8 +69,9 @@ class FixContext:
         self.pre_filter_phase, self.rejected_by_plugin = self._run_plugins(self.record, None)
         if _UNSCHEDULABLE_PLUGIN in self.rejected_by_plugin and _TAINT_PLUGIN in self.rejected_by_plugin:
             # Uncordoning a node also removes the cordon's taint, so that taint needs no fix of its own.
-            is_cordoned = self.rejected_by_plugin[_UNSCHEDULABLE_PLUGIN]
-            self.rejected_by_plugin[_TAINT_PLUGIN] &= ~is_cordoned | self._other_taints_mask()
+            is_tainted = self.rejected_by_plugin[_TAINT_PLUGIN]
+            for row in np.flatnonzero(is_tainted & self.rejected_by_plugin[_UNSCHEDULABLE_PLUGIN]).tolist():
+                is_tainted[row] = bool(self.untolerated_taints(self.cluster.nodes.objects[row]))
 
     @property
     def spec(self) -> PodSpec:
@@ -171,16 +172,15 @@ class FixContext:
             rejected_by_plugin[plugin.name] = rejected_in_pre_filter | rejected_in_filter
         return phase, rejected_by_plugin
 
-    def _other_taints_mask(self) -> Mask:
-        """Return the mask of nodes with an untolerated hard taint other than the cordon's."""
-        taints = self.cluster.nodes.taints
-        is_untolerated = [
-            taint.key != CORDON_TAINT
-            and taint.is_hard
+    def untolerated_taints(self, node: Node) -> tuple[Taint, ...]:
+        """Return the taints, other than a cordon, that keep the pod off a node."""
+        return tuple(
+            taint
+            for taint in node.spec.taints
+            if taint.is_hard
+            and not (node.spec.unschedulable and taint.key == CORDON_TAINT)
             and not is_tolerated(self.spec.tolerations, taint, allow_comparison=self.allows_comparison_operators)
-            for taint in taints
-        ]
-        return np.asarray(self.cluster.nodes.taint_counts[:, np.array(is_untolerated, bool)].any(axis=1))
+        )
 
     def nodes_by_failed_filters(self) -> Iterator[tuple[frozenset[str], Ints]]:
         """Yield each set of plugins that reject some node, with the rows of the nodes that fail exactly that set.

@@ -32,7 +32,6 @@ from kschedctl.diagnosis.findings.kind_roles import Activity
 from kschedctl.diagnosis.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.text.phrases import as_sentence
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
@@ -92,7 +91,6 @@ class PodEvaluationRequest(Struct, frozen=True):
         equivalent_pods: Equivalent pending pods, which share its result.
         caveats: Caveats in addition to the cluster's.
         gang_candidates: Requested pods that may be scheduled in a group with it, including itself.
-        embedded_template: The stand-in workload for a pod template inside a custom resource.
         release: The manifests that it is from.
         is_update: Whether its manifest updates a workload that is in the cluster.
         base_cluster: For a workload in the cluster, `cluster` without the objects that the pod needs.
@@ -110,7 +108,6 @@ class PodEvaluationRequest(Struct, frozen=True):
     equivalent_pods: Sequence[PodRecord] = ()
     caveats: tuple[Caveat, ...] = ()
     gang_candidates: tuple[Pod, ...] = ()
-    embedded_template: TopLevel | None = None
     release: ManifestSet = ManifestSet()
     is_update: bool = False
     base_cluster: Cluster | None = None
@@ -307,7 +304,6 @@ def requests_from_release(
                 *shared_caveats,
             ),
             gang_candidates=_possible_gang_members(candidate.pod, pods),
-            embedded_template=manifest_set.embedded_template_for(candidate.pod),
             release=manifest_set,
             origin=cluster,
             is_update=candidate.workload is not None and workload_key(candidate.workload) in existing_workloads,

@@ -245,7 +245,7 @@ def test_eviction_fix_reports_where_the_evicted_pod_moves():
         fix for fix in _suggested(objects, pod("new", cpu="2"), limits=FULL_LIMITS) if fix.text.endswith("from n1")
     )
     (move,) = result.verification.evicted_pods
-    assert (move.pod, move.source, move.target_node) == ("default/p", "n1", "n2")
+    assert (move.pod, move.target_node) == ("default/p", "n2")
 
 
 @pytest.mark.parametrize(
