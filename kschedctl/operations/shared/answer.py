@@ -285,7 +285,7 @@ class DiagnosedQuestion(Generic[ReportT]):
                 if question.is_answered_by_main or question.ask_again is None:
                     advice = self._advice(prepared)
                     found = replace(found, for_workloads=advice.for_workloads(report, self.scale_up))
-                    fixes = joined_fixes(advice.fixes, advice.for_loss_alone())
+                    fixes = advice.fixes
                     if not question.later_trials:
                         blocked = report.blocked_workloads
                         fixes = with_recent_first(fixes, blocked, prepared, question.main, self.result)

@@ -171,7 +171,7 @@ def _of_loss(report: Simulation, subject: ScreenSubject, answer: Answer) -> tupl
         total += f" until {subject.uncounted_nodes}"
     evidence = [*subject.evidence, *_loss_sentences(report, rows)]
     subject = replace(subject, result=total, evidence=evidence, uncounted_nodes="")
-    return subject, replace(answer, fixes=_fixes_for_loss(report, rows[0], earlier))
+    return subject, replace(answer, fixes=list(_fixes_for_loss(report, earlier)))
 
 
 def _effects(report: Simulation) -> dict[NamedObject, TonedCell]:
@@ -205,17 +205,9 @@ def _ignore_pending_step(report: Simulation) -> Advice:
     return Advice(instruction, [follow_up_command(["simulate", "--ignore-pending"], report.cluster)])
 
 
-def _fixes_for_loss(report: Simulation, first_row: WorkloadRow, earlier: set[NamedObject]) -> list[FixReport]:
-    """Prefer a fix for the whole first row that edits no workload whose pods were already pending."""
-
-    def rank(fix: FixReport) -> tuple[bool, bool]:
-        serves_row = fix.is_complete or (fix.proof != "one-pod" and set(fix.helps).issuperset(first_row.workloads))
-        return not serves_row, any(change.object in earlier for change in fix.changes)
-
-    def for_loss(fix: FixReport) -> FixReport:
-        """The headline does not count the earlier workloads, so the step need not say that they stay pending."""
+def _fixes_for_loss(report: Simulation, earlier: set[NamedObject]) -> Iterator[FixReport]:
+    """The headline does not count the `earlier` workloads, so a step need not say that they stay pending."""
+    for fix in _all_fixes(report):
         remaining = [name for name in fix.remaining if named_workload(name) not in earlier]
         ends_loss = bool(fix.remaining) and not remaining
-        return replace(fix, remaining=remaining, removes_cause=fix.removes_cause or ends_loss)
-
-    return list(map(for_loss, sorted(_all_fixes(report), key=rank)))
+        yield replace(fix, remaining=remaining, removes_cause=fix.removes_cause or ends_loss)

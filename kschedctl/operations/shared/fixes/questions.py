@@ -27,7 +27,7 @@ from kschedctl.diagnosis.advice.question import (
     TrialQuestion,
 )
 from kschedctl.diagnosis.advice.search.loop import find_fixes
-from kschedctl.diagnosis.advice.search.proof import FixQuestion, limited_by, pdb_fix, without_repeated_changes
+from kschedctl.diagnosis.advice.search.proof import FixQuestion, pdb_fix, without_repeated_changes
 from kschedctl.diagnosis.advice.search_budget import current_budget
 from kschedctl.diagnosis.advice.search_limits import SearchLimits
 from kschedctl.diagnosis.advice.sources.pdb_steps import pdb_trials
@@ -57,7 +57,7 @@ from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.simulation.pods.tracked_pod import TrackedPod
 from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.changes import AddNode, Change, DrainNodes, FailDomain, RemoveNode
+from kschedctl.whatif.changes.changes import AddNode, Change, DrainNodes
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.orders import OrderComparison, Question
 from kschedctl.whatif.risks.disruption import Disruption
@@ -361,23 +361,6 @@ class Advice:
         if not fixes and len(outcome.options) == 1 and outcome.options[0] and trials.runs_left:
             self.beyond_edits = outcome.remaining
         return fixes
-
-    @best_effort
-    def for_loss_alone(self) -> list[Fix]:
-        """Test the new nodes of the best fix alone, if that also repairs pods that were pending before a node loss."""
-        first = self._first
-        has_loss = any(isinstance(change, RemoveNode | FailDomain | DrainNodes) for change in first.spec.changes)
-        displaced = {pod.workload for pod in first.unscheduled if not pod.was_pending}
-        if not has_loss or self._best is None or self._best.record.helped <= displaced:
-            return []
-        steps = tuple(step for step in self._best.steps if step.kind in NODE_KINDS)
-        if steps in ((), self._best.steps) or not (trial := self._trials.attempt([self._main_simulation], steps)):
-            return []
-        remaining = frozenset(trial.results[0].affected_workloads)
-        if displaced <= remaining:
-            return []
-        outcome = FixOutcome(is_blocked=True, remaining=remaining, depends_on_order=self._best.depends_on_order)
-        return [limited_by(replace(self._best, steps=steps), outcome)]
 
     @best_effort
     def _for_pdbs(self) -> list[Fix]:

@@ -113,14 +113,17 @@ def less_urgent_workloads(
 ) -> frozenset[WorkloadKey]:
     """Return what is background while fixes are sought for the rest, if the question is about all pending pods.
 
-    Those are the workloads in other namespaces than the asked ones, and the forgotten ones, unless nothing else is
-    blocked.
+    Those are the workloads in other namespaces than the asked ones, the forgotten ones, and after a loss of capacity
+    those that were already pending, unless nothing else is blocked.
     """
     asked = [entry for entry in blocked if not is_elsewhere(entry, asked_namespaces)] or blocked
     leading = [entry for entry in asked if not Staleness.of(entry).is_forgotten] or asked
+    changed = {pod.workload for pod in result.unscheduled if not pod.was_pending}
+    if any(map(_removes_capacity, result.spec.changes)):
+        earlier = {pod.workload for pod in result.unscheduled} - changed
+        leading = [entry for entry in leading if key_of_named(entry.workload) not in earlier] or leading
     related = {entry.workload for entry in leading} | {entry.root.workload for entry in leading if entry.root}
-    others = frozenset(key_of_named(entry.workload) for entry in blocked if entry.workload not in related)
-    return others.difference(pod.workload for pod in result.unscheduled if not pod.was_pending)  # these have changed
+    return frozenset(key_of_named(entry.workload) for entry in blocked if entry.workload not in related) - changed
 
 
 def changed_workloads(prepared: PreparedSimulation, spec: SimulationSpec) -> set[WorkloadKey]:
