@@ -17,6 +17,7 @@ from kschedctl.diagnosis.advice.fix import Fix
 from kschedctl.diagnosis.advice.group_candidates import GroupAdvice
 from kschedctl.diagnosis.advice.question import PodToFix
 from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS
+from kschedctl.diagnosis.causes.steps.candidate import node_additions
 from kschedctl.diagnosis.causes.steps.edits import (
     ControllerEffect,
     ObjectCreation,
@@ -36,6 +37,7 @@ from kschedctl.operations.shared.fixes.blocked_pods import CandidateFinder
 from kschedctl.operations.shared.fixes.pod_questions import fixes_for_one_cycle
 from kschedctl.reports.fixes.build import fix_report
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import reference_key
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
@@ -71,6 +73,11 @@ def apply_fix(objects: Sequence[Data], pod: Data, fix: Fix) -> tuple[list[Data],
                     gone = next(obj for obj in result if _is(obj, target))
                     result.remove(gone)
                     _release(result, gone)
+    for addition in node_additions(fix.steps):
+        state = ApiState(list(map(typed, result)))
+        existing = list(state.objects)
+        addition.apply(state)
+        result += (_written(obj) for obj in state.objects if obj not in existing)
     return result, candidate
 
 

@@ -19,7 +19,7 @@ from kschedctl.control_plane.admission.rejection import AdmissionRejection
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.diagnosis.advice.patch_composition import compose_patches
-from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of
+from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of, node_additions
 from kschedctl.diagnosis.causes.steps.candidate_fix import PodDisplacement, Verification
 from kschedctl.diagnosis.causes.steps.edits import (
     ControllerEffect,
@@ -207,15 +207,13 @@ class FixVerifier:
             match edit:
                 case ObjectCreation(objects) | ControllerEffect(ObjectCreation(objects)):
                     for obj in objects:
-                        if isinstance(obj, Pod) and not obj.spec.node_name:
-                            # The DaemonSet pods of a new node take their share before the blocked pod does.
-                            api_state.create_pod(obj, PodOrigin.DAEMON, is_admitted=obj.spec.priority is not None)
-                        else:
-                            api_state.put(obj)
+                        api_state.put(obj)
                 case ObjectReplacement(obj):
                     api_state.put(obj)
+        for addition in node_additions(steps):
+            addition.apply(api_state)
         fork.sync()
-        if api_state.tracked_pods:
+        if api_state.tracked_pods:  # The DaemonSet pods of a new node take their share before the blocked pod does.
             fork.settle()
         return pod
 
@@ -249,4 +247,6 @@ def _schedule_replacements(fork: Simulator, evicted_pods: Sequence[_EvictedPod])
 
 def _cache_key(steps: Sequence[CandidateStep], allow_preemption: bool) -> object:
     """Identify a test by its steps, in any order. Edits are not hashable, so their `repr` stands for them."""
-    return frozenset((step.kind, step.text, repr(step.edits)) for step in steps), allow_preemption
+    return frozenset(
+        (step.kind, step.text, repr((step.edits, step.explicit_changes))) for step in steps
+    ), allow_preemption

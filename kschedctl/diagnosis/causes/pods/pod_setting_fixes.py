@@ -39,20 +39,13 @@ def priority_fixes(context: FixContext) -> Iterator[CandidateStep]:
     priority_floor = record.priority - 1 if record.pod.preemption_policy == "Never" else record.priority
     classes = context.cluster.objects.all(PriorityClass).values()
     higher_classes = _preempting_classes(classes, above=priority_floor)
-    new_class = None
-    if is_daemon and not higher_classes and priority_floor < _DAEMON_PRIORITY:
-        new_class = _new_class(f"{context.ownership.root_owner(context.pod).name}-priority", _DAEMON_PRIORITY)
-        higher_classes = [new_class]
-    for priority_class in higher_classes[:_MAX_CLASSES]:
-        # Admission fills in these two fields from the class, and rejects a pod that has other values.
-        stale_fields = [key for key in ("priority", "preemptionPolicy") if key in context.document["spec"]]
-        step = _class_step(priority_class, stale_fields)
-        if new_class is not None:
-            step = replace(
-                step,
-                text=f"Give the DaemonSet a new PriorityClass with value {new_class.value}",
-                edits=(ObjectCreation((new_class,)), *step.edits),
-            )
+    # Admission fills in these two fields from the class, and rejects a pod that has other values.
+    stale_fields = [key for key in ("priority", "preemptionPolicy") if key in context.document["spec"]]
+    steps = [_class_step(priority_class, stale_fields) for priority_class in higher_classes[:_MAX_CLASSES]]
+    if is_daemon and not steps and priority_floor < _DAEMON_PRIORITY:
+        name = f"{context.ownership.root_owner(context.pod).name}-priority"
+        steps = [_new_class_step("Give the DaemonSet", name, _DAEMON_PRIORITY, stale_fields)]
+    for step in steps:
         yield replace(step, cost_factor=0.5, risk=Risk.TRADE_OFF) if is_daemon else step
 
 
@@ -65,14 +58,7 @@ def outranking_fixes(
     if higher_classes := _preempting_classes(classes, above=priority):
         yield replace(_class_step(higher_classes[0]), consequence=consequence)
     elif priority < _MAX_USER_PRIORITY and all(existing.name != name for existing in classes):
-        new_class = _new_class(name, priority + 1)
-        step = _class_step(new_class)
-        yield replace(
-            step,
-            text=f"Use a new PriorityClass with value {new_class.value}",
-            edits=(ObjectCreation((new_class,)), *step.edits),
-            consequence=consequence,
-        )
+        yield replace(_new_class_step("Use", name, priority + 1), consequence=consequence)
 
 
 def _preempting_classes(classes: Collection[PriorityClass], *, above: int) -> list[PriorityClass]:
@@ -85,9 +71,12 @@ def _preempting_classes(classes: Collection[PriorityClass], *, above: int) -> li
     return sorted(higher_classes, key=lambda priority_class: (priority_class.value, priority_class.name))
 
 
-def _new_class(name: str, value: int) -> PriorityClass:
+def _new_class_step(verb: str, name: str, value: int, stale_fields: Sequence[str] = ()) -> CandidateStep:
     metadata = ObjectMeta(name=name)
-    return PriorityClass(api_version="scheduling.k8s.io/v1", kind="PriorityClass", metadata=metadata, value=value)
+    new_class = PriorityClass(api_version="scheduling.k8s.io/v1", kind="PriorityClass", metadata=metadata, value=value)
+    step = _class_step(new_class, stale_fields)
+    edits = (ObjectCreation((new_class,)), *step.edits)
+    return replace(step, text=f"{verb} a new PriorityClass with value {value}", edits=edits)
 
 
 def _class_step(priority_class: PriorityClass, stale_fields: Sequence[str] = ()) -> CandidateStep:

@@ -17,7 +17,6 @@ from kschedctl.diagnosis.causes.last_resorts import DIVISIBLE_RESOURCES
 from kschedctl.diagnosis.causes.lost_groups import zones_without_new_nodes
 from kschedctl.diagnosis.causes.pools.new_node_fixes import (
     needs_several_zones,
-    new_node_objects,
     nodes_to_copy,
     one_node_per_zone,
     volume_topology,
@@ -26,7 +25,6 @@ from kschedctl.diagnosis.causes.pools.new_node_fixes import (
 from kschedctl.diagnosis.causes.resources.request_fixes import quantity_text
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
-from kschedctl.diagnosis.causes.steps.edits import ObjectCreation
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.node import Node
 from kschedctl.objects.nodes.node_pools import node_pool
@@ -35,7 +33,6 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.text.phrases import plural
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.node_types import is_size_label
-from kschedctl.simulation.nodes.node_edits import with_allocatable
 from kschedctl.whatif.changes.changes import AddNode
 
 _SIZE_FACTORS: Final = (1, 2, 4, 8, 16)
@@ -121,12 +118,10 @@ def _larger_nodes_step(
         allocatable[resource] = quantity_text(resource, factor * amount)
         capacity = max(amount, _amount(source.status.capacity, resource))
         sizes.append(f"{_rounded_up(resource, factor * capacity)} {resource}")
-    edits = []
     additions = []
     zones = []
     for index, node in enumerate(sources[:new_node_count]):
         count = len(range(index, new_node_count, len(sources)))
-        edits.append(ObjectCreation(new_node_objects(context, with_allocatable(node, allocatable), node, count)))
         additions.append(AddNode(count, node.name, first=True, allocatable=allocatable))
         if zone := node.metadata.labels.get(ZONE):
             zones.append(zone_phrase(zone) if count == new_node_count else f"{zone_phrase(zone)} ({count})")
@@ -137,7 +132,6 @@ def _larger_nodes_step(
     return CandidateStep(
         FixKind.NEW_NODE,
         f"Add {plural(new_node_count, 'node')} like {model}, but with at least {' and '.join(sizes)}{location}",
-        tuple(edits),
         explicit_changes=tuple(additions),
         consequence="That adds cost, so first check that the request is meant.",
         dedup_key="larger",

@@ -24,9 +24,7 @@ from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.diagnosis.causes.lost_groups import nodes_of_failing_groups, retired_pools, zones_without_new_nodes
 from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
 from kschedctl.diagnosis.causes.steps.context import FixContext
-from kschedctl.diagnosis.causes.steps.edits import ObjectCreation
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
-from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.node import Node, is_unreachable
@@ -36,13 +34,10 @@ from kschedctl.objects.nodes.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pods.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.text.phrases import plural
 from kschedctl.objects.text.units import format_quantity, format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, ZONE
 from kschedctl.products.accelerators import names_accelerator
-from kschedctl.simulation.nodes.lifecycle import add_nodes
-from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.whatif.own_nodes import is_system_node, own_nodes
@@ -191,14 +186,12 @@ def _add_nodes_step(
     """
     used_copies = copies[:new_node_count]
     nodes_per_copy, remainder = divmod(new_node_count, len(copies))
-    edits = []
     additions = []
     locations = []
     for index, (template, source) in enumerate(used_copies):
         node_count = nodes_per_copy + 1 if index < remainder else nodes_per_copy
         labels = template.metadata.labels
         changed_labels = {key: value for key, value in labels.items() if source.metadata.labels.get(key) != value}
-        edits.append(ObjectCreation(new_node_objects(context, template, source, node_count)))
         additions.append(AddNode(node_count, source.name, labels=changed_labels, first=True))
         if location := _location_text(template, changed_labels):
             locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
@@ -211,7 +204,6 @@ def _add_nodes_step(
     step = CandidateStep(
         FixKind.NEW_NODE,
         fix_text,
-        tuple(edits),
         explicit_changes=tuple(additions),
         dedup_key="shape",
         with_node_count=partial(_add_nodes_step, context, copies, names_location),
@@ -392,22 +384,3 @@ def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
         for key, value in old_labels.items()
     }
     return replace(node, metadata=replace(node.metadata, labels=labels | dict(topology)))
-
-
-def new_node_objects(
-    context: FixContext, template: Node, source_node: Node, new_node_count: int
-) -> tuple[Node | Pod | CsiNode | ResourceSlice, ...]:
-    """Return new nodes like `template`, with the DaemonSet pods, CSINodes and ResourceSlices of `source_node`.
-
-    The nodes are added to a scratch cluster, so the cluster of `context` does not change.
-    """
-    cluster = context.cluster
-    row = cluster.nodes.row_of[source_node.name]
-    node_pods = [cluster.pods.records[pod_id].pod.source for pod_id in cluster.usage.pods[row]]
-    nodes = list(cluster.nodes.objects)
-    related_objects = [*cluster.objects.all(DaemonSet).values(), *cluster.objects.all(ResourceSlice).values()]
-    csi_node = cluster.objects.find(CsiNode, source_node.name)
-    scratch_cluster = ApiState([*nodes, *filter(None, node_pods), *related_objects, *filter(None, [csi_node])])
-    existing_ids = {id(obj) for obj in scratch_cluster.objects}
-    add_nodes(scratch_cluster, template, new_node_count, source_node)
-    return tuple(obj for obj in scratch_cluster.objects if id(obj) not in existing_ids)  # type: ignore[misc]

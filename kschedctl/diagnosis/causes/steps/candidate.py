@@ -11,7 +11,6 @@ which has changes to the real objects, and neither edits nor hints.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -24,9 +23,7 @@ from kschedctl.objects.patches.json_patch import Operation
 from kschedctl.objects.reporting.proposal import Proposal, ProposedPatch
 from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.objects.text.phrases import lower_first
-
-if TYPE_CHECKING:
-    from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import AddNode, Change
 
 
 class CandidateStep(StepDescription, frozen=True):
@@ -106,6 +103,11 @@ def patch_candidate(
 def edits_of(steps: Iterable[CandidateStep]) -> list[Edit]:
     """Return the edits of some candidates, in order."""
     return [edit for step in steps for edit in step.edits]
+
+
+def node_additions(steps: Iterable[CandidateStep]) -> list[AddNode]:
+    """Return the new nodes of some candidates. They need no edits, since the test makes these very changes."""
+    return [change for step in steps for change in step.explicit_changes if isinstance(change, AddNode)]
 
 
 def pod_patches(steps: Iterable[CandidateStep]) -> list[list[Operation]]:

@@ -13,7 +13,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.scheduler.cache.arrays import Ints
-from kschedctl.control_plane.scheduler.volumes.claims import claim_class_name, volume_class_name
+from kschedctl.control_plane.scheduler.volumes.claims import (
+    claim_class_name,
+    requested_storage,
+    volume_capacity,
+    volume_class_name,
+)
 from kschedctl.control_plane.scheduler.volumes.near_misses import near_misses
 from kschedctl.control_plane.scheduler.volumes.provisioning import NO_PROVISIONER
 from kschedctl.control_plane.workloads.workload import replica_count
@@ -24,7 +29,7 @@ from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk, risk_of_reduct
 from kschedctl.diagnosis.causes.steps.suspect import value_text
 from kschedctl.diagnosis.causes.volumes.claim_sources import ClaimSource
 from kschedctl.diagnosis.causes.volumes.pv_corrections import is_oversized_for, pv_corrections
-from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
+from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta
 from kschedctl.objects.patches.json_patch import (
     add_labels,
     add_op,
@@ -104,12 +109,8 @@ def selected_volumes(context: FixContext, claim: PersistentVolumeClaim) -> list[
     volumes = context.cluster.objects.all(PersistentVolume).values() if claim.spec.selector else ()
     selector = lenient_selector(claim.spec.selector)
     free = (volume for volume in volumes if volume.spec.claim_ref is None or _is_released(context, volume))
-    size = storage_bytes(claim.spec.resources.requests)
-    return [
-        volume
-        for volume in free
-        if selector.matches(volume.metadata.labels) and storage_bytes(volume.spec.capacity) >= size
-    ]
+    size = requested_storage(claim)
+    return [volume for volume in free if selector.matches(volume.metadata.labels) and volume_capacity(volume) >= size]
 
 
 def _adopt_volume_modes(
@@ -262,11 +263,11 @@ def _shrink_claim(
     The risk normally grows with the cut. But if the PVC selects a much smaller PV by label, the request is the likely
     mistake, so the cut to that size is only a trade-off.
     """
-    requested_bytes = storage_bytes(claim.spec.resources.requests)
+    requested_bytes = requested_storage(claim).value()
     volumes = [volume for volume in class_volumes if not _belongs_to_other_claim(context, volume, claim)]
     size_text_by_bytes = _offered_sizes(context, claim_class_name(claim), volumes)
     smaller_sizes = sorted((size for size in size_text_by_bytes if 0 < size < requested_bytes), reverse=True)
-    selected_sizes = [storage_bytes(volume.spec.capacity) for volume in volumes if is_oversized_for(claim, volume)]
+    selected_sizes = [volume_capacity(volume).value() for volume in volumes if is_oversized_for(claim, volume)]
     for size_bytes in smaller_sizes[:_MAX_SIZES]:
         is_selected = size_bytes in selected_sizes
         condition = ", if that is enough for its data" if is_selected else ""
@@ -292,12 +293,12 @@ def _belongs_to_other_claim(context: FixContext, volume: PersistentVolume, claim
 def _offered_sizes(context: FixContext, class_name: str, class_volumes: Sequence[PersistentVolume]) -> dict[int, str]:
     """Return the sizes of a class's PVs and CSIStorageCapacities, as a map from bytes to the quantity as written."""
     size_text_by_bytes = {
-        storage_bytes(volume.spec.capacity): str(volume.spec.capacity.get("storage")) for volume in class_volumes
+        volume_capacity(volume).value(): str(volume.spec.capacity.get("storage")) for volume in class_volumes
     }
     for capacity in context.cluster.objects.all(CsiStorageCapacity).values():
         for raw_quantity in (capacity.maximum_volume_size, capacity.capacity):
             if capacity.storage_class_name == class_name and raw_quantity is not None:
-                size_text_by_bytes[storage_bytes({"storage": raw_quantity})] = str(raw_quantity)
+                size_text_by_bytes[parse_quantity(raw_quantity).value()] = str(raw_quantity)
     return size_text_by_bytes
 
 
@@ -345,9 +346,3 @@ def _create_local_volume(
             node_row=node_row,
             dedup_key=f"volume for {claim.name}",
         )
-
-
-def storage_bytes(resources: ResourceList) -> int:
-    """Return the `storage` amount in bytes, or 0."""
-    raw_quantity = resources.get("storage")
-    return 0 if raw_quantity is None else parse_quantity(raw_quantity).value()

@@ -21,10 +21,10 @@ from kschedctl.diagnosis.advice.question import PodToFix
 from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.diagnosis.advice.sources.question_steps import autoscale_step
 from kschedctl.diagnosis.causes.base import BlockCause
-from kschedctl.diagnosis.causes.steps.candidate import CandidateSteps
+from kschedctl.diagnosis.causes.steps.candidate import CandidateSteps, node_additions
 from kschedctl.diagnosis.causes.steps.context import as_unbound_pod
 from kschedctl.diagnosis.causes.steps.costs import COSTS
-from kschedctl.diagnosis.causes.steps.edits import ObjectCreation, Reference
+from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.findings.checks.cluster_input import uncollected_claims
 from kschedctl.objects.node import Node
@@ -154,15 +154,15 @@ def _keeps_question(result: SimulationResult, closed_nodes: Collection[str]) -> 
     open_nodes = [node for node in result.api_state.nodes if node.name not in closed_nodes]
     pool_sizes = Counter(map(node_pool, result.api_state.loaded.all(Node)))
     emptied = {pool for pool, size in pool_sizes.items() if pool and size > 1} - set(map(node_pool, open_nodes))
+    failed_domains = result.api_state.autoscaling.failed_domains
 
     def allows(steps: CandidateSteps) -> bool:
-        creations = (edit for step in steps for edit in step.edits if isinstance(edit, ObjectCreation))
+        copies = ((each, result.api_state.find(Node, each.like)) for each in node_additions(steps))
         return not any(
-            not result.api_state.autoscaling.failed_domains.isdisjoint(node.metadata.labels.items())
+            not failed_domains.isdisjoint({**node.metadata.labels, **addition.labels}.items())
             or (bool(open_nodes) and node_pool(node) in emptied)
-            for creation in creations
-            for node in creation.objects
-            if isinstance(node, Node)
+            for addition, node in copies
+            if node
         )
 
     return allows
