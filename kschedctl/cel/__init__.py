@@ -1,1 +1,1 @@
-"""The CEL functions and cost limits that device selectors and admission policies share."""
+"""The CEL functions, compile checks and cost limits of device selectors, admission policies and CRDs."""

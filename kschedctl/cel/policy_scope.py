@@ -168,16 +168,15 @@ class PolicyScope(Struct, frozen=True, dict=True):
         return key in self.generated_keys and is_index
 
 
-def syntax_error(expression: str) -> str:
-    """Return the library's first error if a text is no CEL at all. Any other error may be a gap in the library."""
+@lru_cache(maxsize=4096)
+def checked_type(expression: str) -> tuple[str, str]:
+    """Return the type of an expression's result, or else the library's errors. Those may be gaps in the library."""
     try:
-        _environment().compile(expression)
+        return _environment().compile(expression).return_type().name().lower(), ""
     except ImportError:
-        return ""
-    except RuntimeError as error:
-        match = re.search(r"<input>:(\d+:\d+): Syntax error: (mismatched|unexpected|unterminated)", str(error))
-        return f"syntax error at {match[1]}" if match else ""
-    return ""
+        return "", ""
+    except (RuntimeError, ValueError) as error:
+        return "", str(error)
 
 
 def _read_unknown(name: str) -> None:

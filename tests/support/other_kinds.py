@@ -103,11 +103,32 @@ def ingress_class(controller, **spec):
     return m.manifest("networking.k8s.io/v1", "IngressClass", "web", spec={"controller": controller, **spec})
 
 
+def flow_schema(precedence=500, **rule):
+    requests = [{"verbs": ["get"], "apiGroups": ["*"], "resources": ["pods"], "clusterScope": True} | rule]
+    rules = [{"subjects": [{"kind": "Group", "group": {"name": "ops"}}], "resourceRules": requests}]
+    spec = {"matchingPrecedence": precedence, "priorityLevelConfiguration": {"name": "workload-high"}, "rules": rules}
+    return m.manifest("flowcontrol.apiserver.k8s.io/v1", "FlowSchema", "web", spec=spec)
+
+
+def priority_level(**queuing):
+    spec = {"type": "Limited", "limited": {"limitResponse": {"type": "Queue", "queuing": queuing}}}
+    return m.manifest("flowcontrol.apiserver.k8s.io/v1", "PriorityLevelConfiguration", "web", spec=spec)
+
+
+def lease(seconds):
+    return m.manifest("coordination.k8s.io/v1", "Lease", "web", m.NAMESPACE, spec={"leaseDurationSeconds": seconds})
+
+
 TLS = "kubernetes.io/tls"
 ISCSI = {"targetPortal": "10.0.0.1:3260", "iqn": "iqn.2001-04.com.example:a", "lun": 1}
 DISK = {"driver": m.CSI_DRIVER, "volumeHandle": "a"}
 SECRET_REFERENCE = {"name": "a", "namespace": m.NAMESPACE}
 TWINS = {
+    "precedence": (flow_schema(2), flow_schema(1)),
+    "flow verb": (flow_schema(verbs=["*"]), flow_schema(verbs=["*", "get"])),
+    "flow scope": (flow_schema(clusterScope=False, namespaces=["*"]), flow_schema(clusterScope=False)),
+    "hand size": (priority_level(handSize=10), priority_level(handSize=11)),
+    "Lease": (lease(1), lease(0)),
     "name": (core("ConfigMap", "web.v1"), core("ConfigMap", "web_v1")),
     "label": tuple(with_metadata(ingress(), labels={"chart": text}) for text in ("web-1.0_a", "web-1.0+a")),
     "annotation": tuple(with_metadata(role(), annotations={key: "a b"}) for key in ("a.io/b", "a.io/b/c")),

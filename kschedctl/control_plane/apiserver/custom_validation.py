@@ -32,6 +32,8 @@ def custom_violations(
     schema = _root_schema(version)
     written = _validated_part(document, version)
     live, manifest = (_validated_part(each, version) if each else None for each in earlier)
+    if live and "status" in earlier.live:  # a rule at the root may read it
+        written, live = ({"status": earlier.live["status"], **each} for each in (written, live))
     old = live or manifest
     problems = _problems(written, old, schema)
     if problems and live:

@@ -6,7 +6,7 @@ from kschedctl.control_plane.admission.rejection import FieldProblem, RuleViolat
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.admission.validation.object_types import type_of
 from kschedctl.control_plane.admission.validation.other_updates import other_update_problems
-from kschedctl.control_plane.admission.validation.placeholders import is_placeholder
+from kschedctl.control_plane.admission.validation.placeholders import with_marked_capitals
 from kschedctl.control_plane.apiserver.earlier_versions import Document, EarlierVersions, with_kept_fields
 from kschedctl.control_plane.apiserver.guessed_values import with_placeholders
 from kschedctl.control_plane.apiserver.policies.documents import typed_document
@@ -15,6 +15,7 @@ from kschedctl.objects.core import PriorityClass, ResourceQuota
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.storage import CsiDriver, StorageClass
 from kschedctl.sources.applied.fingerprints import with_fingerprints
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 from kschedctl.sources.stored_forms.reduction import reduce_object
 
 _TYPED_KINDS = (CsiDriver, PriorityClass, ResourceClaim, ResourceClaimTemplate, ResourceQuota, StorageClass)
@@ -35,8 +36,9 @@ def refused_update(
         return violation
     live, written = (typed_document(reduce_object(each)) for each in (old, new))
     result = written if is_exact else with_kept_fields(written, live, {})
-    problem = next(other_update_problems(live, result), None)
-    return _violation(problem, _undo_step(request), is_certain=True) or violation
+    problem = next(other_update_problems(live, with_marked_capitals(result, earlier.manifest)), None)
+    is_certain = any(other_update_problems(live, with_marked_capitals(result)))
+    return _violation(problem, _undo_step(request), is_certain=is_certain) or violation
 
 
 def _undo_step(request: AdmissionRequest) -> str:
@@ -54,11 +56,12 @@ def _refused_change(request: AdmissionRequest, document: Document, earlier: Earl
         problem = next(other_update_problems(manifest, written), None)
         step = f"If the base revision is deployed, undo that change or give the {kind} a new name"
         return _violation(problem, step, is_certain=False)
-    if type_of(document) in _DATA_TYPES:
-        if not _has_keys(live):  # an export may have been stripped of its data
-            live = {**live, **{name: written[name] for name in _DATA_FIELDS}}
-        elif not manifest and _has_keys(written):  # no other writer can have added a key to immutable data
-            manifest = {name: live[name] for name in _DATA_FIELDS}
+    if type_of(document) not in _DATA_TYPES:
+        written = with_marked_capitals(written, manifest)  # a word that differs from the live one was replaced
+    elif not _has_keys(live):  # an export may have been stripped of its data
+        live = {**live, **{name: written[name] for name in _DATA_FIELDS}}
+    elif not manifest and _has_keys(written):  # no other writer can have added a key to immutable data
+        manifest = {name: live[name] for name in _DATA_FIELDS}
     problem = next(other_update_problems(live, with_kept_fields(written, live, manifest)), None)
     # The apply may keep a field that the manifest has dropped, and a pipeline may replace a part of a value.
     is_certain = any(other_update_problems(live, with_kept_fields(_literal(document), live, {})))
@@ -88,9 +91,10 @@ def _comparable(document: Document) -> Document:
 
 
 def _literal(document: Document) -> Document:
-    """Return a `_comparable` manifest without the fingerprints of the values that may have a placeholder."""
+    """Return a `_comparable` manifest in which no value that may have a placeholder can differ."""
     comparable = _comparable(document)
     if type_of(document) != "v1/ConfigMap":
-        return comparable
-    unknown = {key: "" for key, entry in Field("", document)["data"].entries.items() if is_placeholder(entry.text)}
+        return comparable if type_of(document) in _DATA_TYPES else with_marked_capitals(comparable)
+    entries = Field("", with_marked_capitals(document))["data"].entries
+    unknown = {key: "" for key, entry in entries.items() if is_placeholder(entry.text)}
     return {**comparable, "data": comparable["data"] | unknown}

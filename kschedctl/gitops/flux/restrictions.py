@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import Final
 
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
-from kschedctl.gitops.documents import Key, Object, get, key_of
+from kschedctl.gitops.documents import Key, Object, get, key_of, objects_in, short_name
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.flux.references import (
     find_object,
@@ -17,10 +17,12 @@ from kschedctl.gitops.flux.references import (
     is_generated,
     reference_key,
 )
-from kschedctl.objects.kinds import is_known_namespaced
+from kschedctl.objects.kinds import is_built_in_group, is_known_namespaced
 from kschedctl.products.gitops_fields import REMOVED_FLUX_VERSIONS
 from kschedctl.products.sync_errors import SyncErrorCode
+from kschedctl.sources.parsing.untyped_data import mapping_at, scalars_in
 
+_ADDRESS_FIELDS: Final = frozenset(("addresses", "cidr", "clusterIP", "externalIPs", "externalName", "host", "hosts"))
 _VARIABLES: Final = {"self": "object", "dep": "params"}
 """Those of `readyExpr`, and their stand-ins in the environment of admission policies."""
 _WRITTEN_PATHS: Final = ("metadata.name", "metadata.namespace", "metadata.labels", "metadata.annotations", "spec")
@@ -31,6 +33,7 @@ def flux_problems(checkout: Checkout, application: RenderedApplication) -> Itera
     yield from _removed_version(checkout, str(application.resource["apiVersion"]))
     yield from _missing_health_checks(checkout, application)
     yield from _unmet_dependencies(checkout, application)
+    yield from _unsubstituted_variables(application)
 
 
 def _removed_version(checkout: Checkout, api_version: str) -> Iterator[RenderError]:
@@ -67,6 +70,23 @@ def _unmet_dependencies(checkout: Checkout, application: RenderedApplication) ->
         dependency = find_object(checkout, key)
         if dependency and entry.get("readyExpr") and _is_never_true(str(entry["readyExpr"]), resource, dependency):
             yield RenderError(f"spec.dependsOn: the readyExpr for {key[3]} is not true for these manifests")
+
+
+def _unsubstituted_variables(application: RenderedApplication) -> Iterator[RenderError]:
+    """Yield the variables in names and addresses, if the Kustomization has no `postBuild` that would replace them."""
+    resource = application.resource
+    if application.is_suspended or resource["kind"] != "Kustomization" or get(resource, "spec.postBuild"):
+        return
+    for obj in objects_in(application.documents):
+        spec = obj.get("spec") if is_built_in_group(str(obj.get("apiVersion"))) else None
+        names = [
+            get(obj, "metadata.name"),
+            get(obj, "metadata.namespace"),
+            *mapping_at(obj, "metadata", "labels").values(),
+        ]
+        names += (value for path, value in scalars_in(spec) if not _ADDRESS_FIELDS.isdisjoint(path[-2:]))
+        if any("${" in str(name) for name in names):
+            yield RenderError(f"{short_name(obj)} has a variable, but no spec.postBuild substitutes it")
 
 
 def _is_never_true(expression: str, resource: Object, dependency: Object) -> bool:

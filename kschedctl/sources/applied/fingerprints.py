@@ -10,14 +10,15 @@ from typing import Any, Final
 from zlib import crc32
 
 from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 from kschedctl.sources.parsing.untyped_data import mapping_at
 
 NOT_BASE64: Final = "!"
 """Stands for a value of `data` that the API server cannot decode."""
 NOT_JSON: Final = "?"
 """Stands for the settings of a registry that the API server cannot parse."""
-_PLACEHOLDER: Final = re.compile(r"[$%<{\[*]|^[A-Z_]+$|^__")
-"""What a pipeline or a plugin may replace, or a tool has masked."""
+_STAND_IN: Final = re.compile(r"[A-Z_]+|\[.*\]|\*.*\*")
+"""A whole value that a pipeline may replace, or that a tool has masked."""
 _ELIDED: Final = re.compile(rb"\d+ bytes long")
 """What `oc adm inspect` writes instead of a Secret's value."""
 _KEPT_METADATA: Final = ("name", "namespace", "managedFields")
@@ -72,4 +73,4 @@ def _fingerprint(content: bytes) -> str:
 
 def is_literal(value: object) -> bool:
     """Return whether a value of a Secret is a text that nothing has masked, or will replace."""
-    return isinstance(value, str) and not _PLACEHOLDER.search(value)
+    return isinstance(value, str) and not (is_placeholder(value) or _STAND_IN.fullmatch(value))

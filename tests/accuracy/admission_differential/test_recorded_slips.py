@@ -16,10 +16,7 @@ def breaks_a_rule(manifest):
 
 
 def is_missed(case, directory):
-    """Three kinds of slip are not judged: a word in capitals, a name in a policy's CEL, and the CEL of a CRD."""
-    is_in_cel = "undeclared reference" in case["error"] or "x-kubernetes-validations[0].rule: Inv" in case["error"]
-    is_judged = not (is_in_cel or case["slip"].partition(': "')[2][:3].isupper())
-    return is_judged and slips.our_answer(case, directory)[0] == "accept"
+    return slips.our_answer(case, directory)[0] == "accept"
 
 
 def test_rules_refuse_the_same_new_objects_as_the_server(tmp_path):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.cel.policy_scope import ExpressionFailure, PolicyScope, syntax_error
+from kschedctl.cel.policy_scope import ExpressionFailure, PolicyScope
 
 UNKNOWN = ExpressionFailure("it reads hash")
 
@@ -21,8 +21,3 @@ def test_only_the_value_of_a_generated_key_is_unknown(expression, expected):
     scope = PolicyScope({"object": {"labels": {"hash": "2"}}}, {}, (), {}, generated_keys=("hash",))
 
     assert scope.evaluate(expression) == expected
-
-
-@pytest.mark.parametrize(("expression", "is_error"), [("object.a ==", True), ("[1].sortBy(x, x) == [1]", False)])
-def test_unsupported_function_is_no_syntax_error(expression, is_error):
-    assert bool(syntax_error(expression)) == is_error

@@ -15,8 +15,8 @@ from kschedctl.control_plane.admission.validation.field import (
     validate_unique,
 )
 from kschedctl.control_plane.admission.validation.placeholders import (
-    is_placeholder,
     unless_placeholder,
+    validate_choice,
     validate_explicit,
     validate_explicit_choice,
     validate_optional,
@@ -32,11 +32,17 @@ from kschedctl.control_plane.admission.validation.syntax import (
     validate_qualified_name,
 )
 from kschedctl.sources.applied.fingerprints import NOT_BASE64, encoded_fingerprint
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 
 _API: Final = "admissionregistration.k8s.io/v1"
 WEBHOOK_TYPES: Final = (f"{_API}/MutatingWebhookConfiguration", f"{_API}/ValidatingWebhookConfiguration")
 POLICY_TYPE: Final = f"{_API}/ValidatingAdmissionPolicy"
 POLICY_BINDING_TYPE: Final = f"{_API}/ValidatingAdmissionPolicyBinding"
+MUTATING_POLICY_TYPE: Final = f"{_API}/MutatingAdmissionPolicy"
+MUTATING_BINDING_TYPE: Final = f"{_API}/MutatingAdmissionPolicyBinding"
+POLICY_TYPES: Final = (POLICY_TYPE, MUTATING_POLICY_TYPE)
+BINDING_TYPES: Final = (POLICY_BINDING_TYPE, MUTATING_BINDING_TYPE)
+_PATCH_FIELDS: Final = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"}
 _MAX_TIMEOUT_SECONDS: Final = 30
 _REVIEW_VERSIONS: Final = ("v1", "v1beta1")
 _OPERATIONS: Final = ("*", "CONNECT", "CREATE", "DELETE", "UPDATE")
@@ -116,9 +122,7 @@ def _validate_rules(rules: Iterable[Field]) -> Problems:
             if name != "resources" and "*" in values.strings and len(values.items) > 1:
                 yield values.invalid(f"if '*' is present, must not specify other {name}")
         for operation in rule["operations"].items:
-            # A word in capitals is no placeholder here.
-            if operation.text.isalpha() and operation.text not in _OPERATIONS:
-                yield operation.unsupported(_OPERATIONS)
+            yield from validate_explicit_choice(operation, *_OPERATIONS)
         yield from validate_explicit_choice(rule["scope"], "*", "Cluster", "Namespaced")
 
 
@@ -135,7 +139,7 @@ def _validate_match(match: Field) -> Problems:
 
 
 def validate_policy(manifest: Field) -> Problems:
-    """Validate a ValidatingAdmissionPolicy. Its expressions are not compiled here."""
+    """Validate a validating or a mutating policy. Its expressions are not compiled here."""
     spec = manifest["spec"]
     yield from _validate_policies(spec)
     yield from _validate_match(spec["matchConstraints"])
@@ -158,6 +162,26 @@ def validate_policy(manifest: Field) -> Problems:
         yield from validate_present(validate_qualified_name, annotation["key"])
         yield from validate_optional(validate_path_segment, annotation["key"])
         yield from validate_required_strings(annotation, "valueExpression")
+    yield from validate_choice(spec["reinvocationPolicy"], "IfNeeded", "Never")
+    for mutation in spec["mutations"].items:
+        yield from _validate_mutation(mutation)
+    yield from _validate_mutated_operations(manifest, spec["matchConstraints"])
+
+
+def _validate_mutation(mutation: Field) -> Problems:
+    patch_type = mutation["patchType"]
+    yield from validate_required_choice(patch_type, *_PATCH_FIELDS)
+    for name, field in _PATCH_FIELDS.items() if patch_type.text in _PATCH_FIELDS else ():
+        if name == patch_type.text:
+            yield from validate_required_strings(mutation[field], "expression")
+        elif mutation[field].is_set:
+            yield mutation[field].must_be_unset(f"must not be specified when patchType is {patch_type.text}")
+
+
+def _validate_mutated_operations(manifest: Field, match: Field) -> Problems:
+    for operation in match.each("resourceRules[].operations[]"):
+        if operation.text == "DELETE" and manifest["kind"].text.startswith("Mutating"):
+            yield operation.unsupported([name for name in _OPERATIONS if name != "DELETE"])
 
 
 def incomplete_policy_problems(manifest: Field) -> Problems:
@@ -168,7 +192,7 @@ def incomplete_policy_problems(manifest: Field) -> Problems:
 
 
 def validate_policy_binding(manifest: Field) -> Problems:
-    """Validate a ValidatingAdmissionPolicyBinding."""
+    """Validate the binding of a validating or a mutating policy."""
     spec = manifest["spec"]
     actions = spec["validationActions"]
     yield from validate_optional(validate_dns_subdomain, spec["policyName"])
@@ -178,6 +202,7 @@ def validate_policy_binding(manifest: Field) -> Problems:
     if {"Deny", "Warn"} <= set(actions.strings):
         yield actions.invalid("must not contain both Deny and Warn")
     yield from _validate_match(spec["matchResources"])
+    yield from _validate_mutated_operations(manifest, spec["matchResources"])
     if (parameters := spec["paramRef"]).is_set:
         if bool(parameters["name"].text) == parameters["selector"].is_set:
             yield parameters.required("exactly one of name or selector must be specified")

@@ -13,7 +13,6 @@ from kschedctl.control_plane.admission.validation.field import (
     validate_required_strings,
 )
 from kschedctl.control_plane.admission.validation.placeholders import (
-    is_placeholder,
     unless_placeholder,
     validate_explicit_choice,
     validate_optional,
@@ -23,6 +22,7 @@ from kschedctl.control_plane.admission.validation.placeholders import (
 from kschedctl.control_plane.admission.validation.resources import validate_container_resource_name
 from kschedctl.control_plane.admission.validation.syntax import validate_dns_label, validate_path_segment
 from kschedctl.objects.quantity import ZERO
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 
 TYPES: Final = ("autoscaling/v1/HorizontalPodAutoscaler", "autoscaling/v2/HorizontalPodAutoscaler")
 _SOURCE_BY_TYPE: Final = {

@@ -6,9 +6,10 @@ from typing import Final
 
 from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.control_plane.admission.validation.field import Field, Problems
-from kschedctl.control_plane.admission.validation.placeholders import is_placeholder, unless_placeholder
+from kschedctl.control_plane.admission.validation.placeholders import unless_placeholder
 from kschedctl.control_plane.admission.validation.syntax import validate_config_map_key
 from kschedctl.sources.applied.fingerprints import NOT_BASE64, NOT_JSON, encoded_fingerprint
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 
 _KEYS_BY_TYPE: Final[dict[str, list[tuple[str, ...]]]] = {
     "kubernetes.io/basic-auth": [("username", "password")],

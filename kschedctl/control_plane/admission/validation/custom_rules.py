@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from kschedctl.cel.operators import tokenize
 from kschedctl.cel.policy_scope import ExpressionFailure, PolicyScope
+from kschedctl.cel.reads import escaped, is_keyword
 from kschedctl.control_plane.admission.rejection import FieldProblem
-from kschedctl.control_plane.admission.validation.custom_schemas import child_schema, is_final, item_identity
+from kschedctl.control_plane.admission.validation.custom_schemas import child_schema, item_identity
 from kschedctl.control_plane.admission.validation.field import Field
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 
 _VARIABLES: Final = {"self": "object", "oldSelf": "oldObject"}
 """The names under which the environment of admission policies has them."""
@@ -22,11 +23,6 @@ _CONVERSIONS: Final = {
 """The text around a read of a string with such a format. The CEL library takes no times as variables."""
 _TYPED_FORMATS: Final = ("byte", *_CONVERSIONS)
 """A rule does not see such a value as a string."""
-_KEYWORDS: Final = re.compile(
-    "true|false|null|in|as|break|const|continue|else|for|function|if|import|let|loop|package|namespace|return|var"
-    "|void|while"
-)
-_ESCAPES: Final = {"__": "__underscores__", ".": "__dot__", "-": "__dash__", "/": "__slash__"}
 
 
 class UndecidedRule(FieldProblem, frozen=True):
@@ -81,8 +77,8 @@ def _evaluate(rule: Field, field: Field, old: Field, schema: Field) -> object:
         name: _as_variable(each.value, schema, is_compared=is_transition)
         for name, each in (("object", field), ("oldObject", old))
     }
-    # An update keeps the status, which the manifest does not have.
-    unjudged = {*placeholders.values(), *(() if field.path else ("status",))}
+    # An update keeps the status, which only an export has.
+    unjudged = {*placeholders.values(), *(() if field.path or field["status"].is_set else ("status",))}
     result = PolicyScope(values, {}, unjudged | (typed - {""}), {}).evaluate(expression)
     is_unjudged = isinstance(result, ExpressionFailure) and result.text.removeprefix("it reads ") in unjudged
     return None if is_unjudged else result
@@ -114,7 +110,7 @@ def _translated(words: Sequence[str], schema: Field, *, is_optional: bool) -> tu
 
 def _property(schema: Field, words: Sequence[str]) -> Field | None:
     properties = schema["properties"]
-    return next((properties[name] for name in properties.mapping if _escaped(name) in words), None)
+    return next((properties[name] for name in properties.mapping if escaped(name) in words), None)
 
 
 def _values(field: Field, schema: Field, name: str) -> Iterator[tuple[Field, Field, str]]:
@@ -122,14 +118,14 @@ def _values(field: Field, schema: Field, name: str) -> Iterator[tuple[Field, Fie
     yield field, schema, name
     for key in field.mapping:
         is_property = key in schema["properties"].mapping
-        yield from _values(field[key], child_schema(schema, key), _escaped(key) if is_property else name)
+        yield from _values(field[key], child_schema(schema, key), escaped(key) if is_property else name)
     for item in field.items:
         yield from _values(item, schema["items"], name)
 
 
 def _placeholders(field: Field, schema: Field) -> Iterator[tuple[tuple[str, str], str]]:
     values = _values(field, schema, "")
-    return (((each.path, each.text), name) for each, its_schema, name in values if not is_final(each, its_schema))
+    return (((each.path, each.text), name) for each, _, name in values if is_placeholder(each.text))
 
 
 def _typed_names(field: Field, schema: Field) -> Iterator[str]:
@@ -150,8 +146,8 @@ def _as_variable(value: Any, schema: Field, *, is_compared: bool) -> Any:
             is_property = key in schema["properties"].mapping
             if member is not None:
                 converted = _as_variable(member, child_schema(schema, key), is_compared=is_compared)
-                variable[_escaped(key) if is_property else key] = converted
-                if is_property and _KEYWORDS.fullmatch(key):  # since Kubernetes 1.31, most need no escape
+                variable[escaped(key) if is_property else key] = converted
+                if is_property and is_keyword(key):
                     variable[key] = converted
         return variable
     if isinstance(value, list):
@@ -161,9 +157,3 @@ def _as_variable(value: Any, schema: Field, *, is_compared: bool) -> Any:
     if type(value) in (int, float):
         return {"number": float, "integer": int}.get(schema["type"].text, type(value))(value)
     return value
-
-
-def _escaped(name: str) -> str:
-    if _KEYWORDS.fullmatch(name):
-        return f"__{name}__"
-    return re.sub(r"__|[./-]", lambda match: _ESCAPES[match[0]], name)

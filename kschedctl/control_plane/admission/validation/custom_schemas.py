@@ -12,9 +12,9 @@ from typing import Any, Final
 from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.control_plane.admission.validation.custom_formats import has_format, is_judged
 from kschedctl.control_plane.admission.validation.field import Field, Problems
-from kschedctl.control_plane.admission.validation.placeholders import is_placeholder
 from kschedctl.objects.go.semantics import quote
 from kschedctl.objects.text.similar_names import closest_name
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 from kschedctl.sources.parsing.untyped_data import scalars_in
 
 _TYPE_NAMES: Final = {str: "string", bool: "boolean", int: "integer", float: "number", dict: "object", list: "array"}
@@ -71,17 +71,9 @@ def undeclared_fields(field: Field, schema: Field) -> Problems:
             yield FieldProblem(field[name].path, "field not declared in schema", step)
 
 
-def is_final(field: Field, schema: Field) -> bool:
-    """Return whether a scalar is no placeholder. A word in capitals is none if the schema provides for it."""
-    text = field.text
-    if not is_placeholder(text) or text in schema["enum"].strings:
-        return True
-    return text.isalnum() and bool(schema["pattern"].text) and _matches(schema["pattern"].text, text)
-
-
 def schema_problems(field: Field, schema: Field) -> Problems:
     """Yield the errors in a value that has its defaults, and in its parts."""
-    if type(field.value) not in _TYPE_NAMES or not schema.mapping or not is_final(field, schema):
+    if type(field.value) not in _TYPE_NAMES or not schema.mapping or is_placeholder(field.text):
         return
     if problem := _type_problem(field, schema):
         yield problem

@@ -7,7 +7,6 @@ from typing import Final
 
 from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_unique
 from kschedctl.control_plane.admission.validation.placeholders import (
-    is_placeholder,
     unless_placeholder,
     validate_choice,
     validate_explicit,
@@ -18,6 +17,7 @@ from kschedctl.control_plane.admission.validation.syntax import (
     validate_dns_subdomain,
     validate_driver_name,
 )
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 
 CLASS_TYPE: Final = "resource.k8s.io/v1/DeviceClass"
 CLAIM_TYPES: Final = ("resource.k8s.io/v1/ResourceClaim", "resource.k8s.io/v1/ResourceClaimTemplate")
@@ -37,12 +37,13 @@ def validate_device_claim(manifest: Field) -> Problems:
     for request in devices["requests"].items:
         alternatives = request["firstAvailable"].items
         names |= {request["name"].text, *(f"{request['name'].text}/{each['name'].text}" for each in alternatives)}
-        if request["exactly"].is_set == bool(alternatives):
+        exact_choices = _exact_choices(manifest, request)
+        if bool(exact_choices) == bool(alternatives):
             yield request.required("exactly one of `exactly` or `firstAvailable` is required")
         yield from validate_unique(request.each("firstAvailable[].name"))
         for named in (request, *alternatives):
             yield from unless_placeholder(validate_dns_label, named["name"])
-        for choice in (*request.each("exactly"), *alternatives):
+        for choice in (*exact_choices, *alternatives):
             yield from _validate_choice_of_devices(choice)
     for references in (*devices.each("constraints[].requests"), *devices.each("config[].requests")):
         yield from validate_unique(references.items)
@@ -59,8 +60,15 @@ def validate_device_claim(manifest: Field) -> Problems:
 
 def device_selectors(manifest: Field) -> list[Field]:
     """Return the selectors of a DeviceClass, a ResourceClaim or its template."""
-    paths = ("requests[].exactly.selectors[]", "requests[].firstAvailable[].selectors[]")
+    paths = ("requests[].exactly.selectors[]", "requests[].firstAvailable[].selectors[]", "requests[].selectors[]")
     return [*manifest.each("spec.selectors[]"), *(each for path in paths for each in _devices(manifest).each(path))]
+
+
+def _exact_choices(manifest: Field, request: Field) -> list[Field]:
+    """In v1beta1, the request itself has the fields of `exactly`."""
+    if manifest["apiVersion"].text.endswith("/v1beta1"):
+        return [request] if request["deviceClassName"].text else []
+    return request.each("exactly")
 
 
 def _devices(manifest: Field) -> Field:

@@ -13,7 +13,6 @@ from kschedctl.control_plane.admission.validation.field import (
     validate_unique,
 )
 from kschedctl.control_plane.admission.validation.placeholders import (
-    is_placeholder,
     unless_placeholder,
     validate_choice,
     validate_explicit,
@@ -26,6 +25,7 @@ from kschedctl.control_plane.admission.validation.syntax import (
     validate_kind_name,
     validate_port_number,
 )
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 
 API_SERVICE_TYPE: Final = "apiregistration.k8s.io/v1/APIService"
 _COLUMN_TYPES: Final = ("boolean", "date", "integer", "number", "string")
@@ -107,9 +107,12 @@ def _validate_schema(schema: Field) -> Problems:
         yield from validate_required_choice(schema[_LIST_TYPE], "atomic", "map", "set")
     if bool(schema[_MAP_KEYS].items) != (schema[_LIST_TYPE].text == "map"):
         yield schema[_LIST_TYPE].required(f"must be map if, and only if, {_MAP_KEYS} is non-empty")
+    yield from validate_unique(schema[_MAP_KEYS].items)
     for key in schema[_MAP_KEYS].strings:
         default = schema.at("items.properties")[key]["default"]
-        if not (default.is_set or key in schema.at("items.required").strings):
+        if key not in schema.at("items.properties").mapping:
+            yield schema[_MAP_KEYS].invalid("entries must all be names of item properties")
+        elif not (default.is_set or key in schema.at("items.required").strings):
             yield default.required(f"this property is in {_MAP_KEYS}, so it must have a default or be required")
     default = schema["default"]
     yield from schema_problems(default.with_value(with_defaults(default.value, schema)), schema)

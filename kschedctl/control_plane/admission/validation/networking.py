@@ -8,7 +8,6 @@ from typing import Final
 from kschedctl.control_plane.admission.validation.addresses import PROTOCOLS, parse_cidr, validate_cidr
 from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_required
 from kschedctl.control_plane.admission.validation.placeholders import (
-    is_placeholder,
     unless_placeholder,
     validate_explicit,
     validate_explicit_choice,
@@ -23,6 +22,7 @@ from kschedctl.control_plane.admission.validation.syntax import (
     validate_port_num_or_name,
     validate_port_number,
 )
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 
 _PATH_TYPES: Final = ("Exact", "ImplementationSpecific", "Prefix")
 _INVALID_PATH_PARTS: Final = ("//", "/./", "/../")

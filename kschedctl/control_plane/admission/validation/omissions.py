@@ -6,7 +6,15 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from kschedctl.control_plane.admission.validation import admission_registration as registration
-from kschedctl.control_plane.admission.validation import autoscalers, config_data, extensions, rbac, services, storage
+from kschedctl.control_plane.admission.validation import (
+    autoscalers,
+    config_data,
+    extensions,
+    flow_control,
+    rbac,
+    services,
+    storage,
+)
 from kschedctl.control_plane.admission.validation.field import Field, Problems
 from kschedctl.control_plane.admission.validation.networking import incomplete_ingress_problems, new_ingress_problems
 from kschedctl.control_plane.admission.validation.object_types import (
@@ -27,6 +35,12 @@ _REQUIRED_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
     DEFINITION_TYPE: ("spec.group", "spec.scope", "spec.names.plural", "spec.names.kind", "spec.versions"),
     registration.POLICY_TYPE: ("spec.matchConstraints.resourceRules",),
     registration.POLICY_BINDING_TYPE: ("spec.policyName", "spec.validationActions"),
+    registration.MUTATING_POLICY_TYPE: (
+        *("spec.matchConstraints.resourceRules", "spec.mutations", "spec.reinvocationPolicy"),
+    ),
+    registration.MUTATING_BINDING_TYPE: ("spec.policyName",),
+    flow_control.SCHEMA_TYPE: ("spec.priorityLevelConfiguration.name",),
+    flow_control.LEVEL_TYPE: ("spec.type",),
     **dict.fromkeys(autoscalers.TYPES, ("spec.scaleTargetRef.kind", "spec.scaleTargetRef.name", "spec.maxReplicas")),
     **dict.fromkeys(rbac.BINDING_TYPES, ("roleRef",)),
     **dict.fromkeys(registration.WEBHOOK_TYPES, ("webhooks[].admissionReviewVersions", "webhooks[].sideEffects")),
@@ -36,6 +50,7 @@ _OTHER_RULES: Final[Mapping[str, Callable[[Field], Problems]]] = {
     "v1/Secret": config_data.missing_key_problems,
     INGRESS_TYPE: incomplete_ingress_problems,
     SERVICE_TYPE: services.missing_port_problems,
+    flow_control.LEVEL_TYPE: flow_control.incomplete_level_problems,
     registration.POLICY_TYPE: registration.incomplete_policy_problems,
     **dict.fromkeys(autoscalers.TYPES, autoscalers.target_group_problems),
     **dict.fromkeys(registration.WEBHOOK_TYPES, registration.incomplete_webhook_problems),

@@ -17,6 +17,7 @@ from kschedctl.control_plane.admission.validation import (
     devices,
     endpoints,
     extensions,
+    flow_control,
     namespace_limits,
     networking,
     pod_classes,
@@ -24,8 +25,9 @@ from kschedctl.control_plane.admission.validation import (
     services,
     storage,
 )
-from kschedctl.control_plane.admission.validation.field import Field, Problems
+from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_nonnegative
 from kschedctl.control_plane.admission.validation.labels import validate_label_selector, validate_labels
+from kschedctl.control_plane.admission.validation.manifests import has_own_rules
 from kschedctl.control_plane.admission.validation.metadata import (
     validate_annotations,
     validate_finalizers,
@@ -47,9 +49,12 @@ from kschedctl.control_plane.admission.validation.syntax import (
     validate_dns_subdomain,
     validate_path_segment,
 )
+from kschedctl.objects.kinds import is_built_in_group
 
 _NETWORK_POLICY_TYPE: Final = "networking.k8s.io/v1/NetworkPolicy"
 _RBAC_TYPES: Final = (*rbac.ROLE_TYPES, *rbac.BINDING_TYPES)
+_GROUP_KINDS: Final = ("CompositePodGroup", "PodGroup", "Workload")
+"""`pod_groups` has their rules."""
 
 
 def other_kind_problems(document: Mapping[str, Any], gates: AdmissionGates) -> Problems:
@@ -65,6 +70,20 @@ def other_kind_problems(document: Mapping[str, Any], gates: AdmissionGates) -> P
         yield from validate(manifest)
     elif validate_with_gates := _VALIDATORS_WITH_GATES.get(object_type):
         yield from validate_with_gates(manifest, gates)
+
+
+def lacks_rules(document: Mapping[str, Any]) -> bool:
+    """Return whether a manifest is of a built-in kind whose values nothing here validates, such as a ResourceSlice."""
+    kind = str(document.get("kind"))
+    kinds = {name.rpartition("/")[2] for name in (*_VALIDATORS, *_VALIDATORS_WITH_GATES)}
+    is_validated = kind in (*kinds, "ServiceAccount", *_GROUP_KINDS) or has_own_rules(kind)
+    return is_built_in_group(str(document.get("apiVersion"))) and not is_validated
+
+
+def _validate_lease(manifest: Field) -> Problems:
+    if (duration := manifest.at("spec.leaseDurationSeconds")).is_set and duration.number <= 0:
+        yield duration.must_be("greater than 0")
+    yield from validate_nonnegative(manifest.at("spec.leaseTransitions"))
 
 
 def _validate_metadata(metadata: Field, object_type: str, gates: AdmissionGates) -> Problems:
@@ -88,8 +107,8 @@ def _selectors_in(*parents: str) -> tuple[str, ...]:
 _SELECTORS: Final[Mapping[str, tuple[str, ...]]] = {
     _NETWORK_POLICY_TYPE: _selectors_in("spec", "spec.ingress[].from[]", "spec.egress[].to[]"),
     "rbac.authorization.k8s.io/v1/ClusterRole": ("aggregationRule.clusterRoleSelectors[]",),
-    registration.POLICY_TYPE: _selectors_in("spec.matchConstraints"),
-    registration.POLICY_BINDING_TYPE: (*_selectors_in("spec.matchResources"), "spec.paramRef.selector"),
+    **dict.fromkeys(registration.POLICY_TYPES, _selectors_in("spec.matchConstraints")),
+    **dict.fromkeys(registration.BINDING_TYPES, (*_selectors_in("spec.matchResources"), "spec.paramRef.selector")),
     **dict.fromkeys(registration.WEBHOOK_TYPES, _selectors_in("webhooks[]")),
 }
 _VALIDATORS: Final[Mapping[str, Callable[[Field], Problems]]] = {
@@ -97,6 +116,7 @@ _VALIDATORS: Final[Mapping[str, Callable[[Field], Problems]]] = {
     "v1/Endpoints": endpoints.validate_endpoints,
     "v1/Namespace": namespace_limits.validate_namespace,
     "v1/Secret": config_data.validate_secret,
+    "coordination.k8s.io/v1/Lease": _validate_lease,
     "discovery.k8s.io/v1/EndpointSlice": endpoints.validate_endpoint_slice,
     "networking.k8s.io/v1/IngressClass": networking.validate_ingress_class,
     "scheduling.k8s.io/v1/PriorityClass": pod_classes.validate_priority_class,
@@ -109,8 +129,10 @@ _VALIDATORS: Final[Mapping[str, Callable[[Field], Problems]]] = {
     _NETWORK_POLICY_TYPE: networking.validate_network_policy,
     devices.CLASS_TYPE: devices.validate_device_class,
     extensions.API_SERVICE_TYPE: extensions.validate_api_service,
-    registration.POLICY_TYPE: registration.validate_policy,
-    registration.POLICY_BINDING_TYPE: registration.validate_policy_binding,
+    flow_control.LEVEL_TYPE: flow_control.validate_priority_level,
+    flow_control.SCHEMA_TYPE: flow_control.validate_flow_schema,
+    **dict.fromkeys(registration.POLICY_TYPES, registration.validate_policy),
+    **dict.fromkeys(registration.BINDING_TYPES, registration.validate_policy_binding),
     **dict.fromkeys(devices.CLAIM_TYPES, devices.validate_device_claim),
     **dict.fromkeys(registration.WEBHOOK_TYPES, registration.validate_webhooks),
     **dict.fromkeys(rbac.ROLE_TYPES, rbac.validate_role),

@@ -9,10 +9,10 @@ from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.control_plane.admission.validation.extensions import stored_version_problems
 from kschedctl.control_plane.admission.validation.field import Field, Problems
 from kschedctl.control_plane.admission.validation.object_types import DEFINITION_TYPE, SERVICE_TYPE, type_of
-from kschedctl.control_plane.admission.validation.placeholders import is_placeholder
 from kschedctl.control_plane.admission.validation.rbac import BINDING_TYPES
 from kschedctl.control_plane.admission.validation.storage import VOLUME_SETTINGS
 from kschedctl.objects.digests.template_digest import normalized
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 from kschedctl.sources.parsing.untyped_data import scalars_in
 
 _Values = dict[tuple[str | int, ...], object]

@@ -4,18 +4,39 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final
 
 from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_enum, validate_optional_enum
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 from kschedctl.sources.parsing.untyped_data import scalars_in
 
-_PLACEHOLDER: Final = re.compile(r"[$%<{\[]|__|(?<![a-zA-Z])[A-Z]{3}")
-"""A variable, an encrypted value or a word in capitals."""
+MAY_BE_REPLACED: Final = "it is valid only if a pipeline replaces the word in capitals"
+_CAPITALS: Final = re.compile(r"(?<![a-zA-Z])[A-Z]{3}[A-Z0-9]*(?:_[A-Z0-9]+)*")
+_API_WORDS: Final = re.compile("TCP|UDP|SCTP|ICMP|HTTPS?2?|GRPC|TLS|FQDN|CREATE|UPDATE|PATCH|DELETE|CONNECT")
+"""Protocols and operations are written in capitals, whether or not a field allows them."""
 
 
-def is_placeholder(text: str) -> bool:
-    """Return whether a pipeline may still replace a part of a text."""
-    return _PLACEHOLDER.search(text) is not None
+def with_marked_capitals(value: Any, only_in: Any = ...) -> Any:
+    """Return data in which each word in capitals, such as `DOMAIN`, looks like the variable that it may be.
+
+    With `only_in`, a text is marked only if those data have it in the same place. Of a key, only a prefix is marked.
+    """
+    if isinstance(value, dict):
+        return {
+            with_marked_capitals(key) if "/" in str(key) else key: with_marked_capitals(member, _part(only_in, key))
+            for key, member in value.items()
+        }
+    if isinstance(value, list):
+        return [with_marked_capitals(item, _part(only_in, index)) for index, item in enumerate(value)]
+    if not isinstance(value, str) or only_in not in (..., value):
+        return value
+    return _CAPITALS.sub(lambda word: word[0] if _API_WORDS.fullmatch(word[0]) else f"${{{word[0]}}}", value)
+
+
+def _part(data: Any, key: Any) -> Any:
+    if isinstance(data, list):
+        data = dict(enumerate(data))
+    return data.get(key) if isinstance(data, dict) else data if data is ... else None
 
 
 def unless_placeholder(validate: Callable[[Field], Problems], field: Field) -> Problems:

@@ -12,7 +12,6 @@ from kschedctl.control_plane.admission.rejection import FieldProblem
 from kschedctl.control_plane.admission.validation.addresses import PROTOCOLS, validate_cidr, validate_endpoint_address
 from kschedctl.control_plane.admission.validation.field import Field, Problems, validate_in_range, validate_unique
 from kschedctl.control_plane.admission.validation.placeholders import (
-    is_placeholder,
     unless_placeholder,
     validate_choice,
     validate_explicit,
@@ -27,6 +26,7 @@ from kschedctl.control_plane.admission.validation.syntax import (
     validate_port_number,
     validate_qualified_name,
 )
+from kschedctl.sources.parsing.placeholder_text import is_placeholder
 
 _TYPES: Final = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 _SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"

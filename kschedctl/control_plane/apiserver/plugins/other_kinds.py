@@ -15,6 +15,7 @@ from kschedctl.control_plane.admission.validation.object_types import (
     SERVICE_TYPE,
     type_of,
 )
+from kschedctl.control_plane.admission.validation.placeholders import MAY_BE_REPLACED, with_marked_capitals
 from kschedctl.control_plane.admission.validation.rbac import BINDING_TYPES
 from kschedctl.control_plane.admission.validation.services import service_type_problems
 from kschedctl.control_plane.admission.validation.value_types import unserved_kind_problem, validate_value_types
@@ -25,6 +26,7 @@ from kschedctl.control_plane.apiserver.earlier_versions import (
     with_kept_fields,
 )
 from kschedctl.control_plane.apiserver.guessed_values import GuessedCharts, with_placeholders
+from kschedctl.control_plane.apiserver.idle_manifests import is_idle
 from kschedctl.control_plane.apiserver.node_ports import allocation_violations
 from kschedctl.control_plane.apiserver.plugin import AdmissionPhase, AdmissionPlugin
 from kschedctl.control_plane.apiserver.request import AdmissionRequest, Verb
@@ -60,21 +62,56 @@ class OtherKindValidation(AdmissionPlugin):
         if request.object is not None and any(each.rule == "apply-rejected" for each in request.violations):
             return
         earlier = earlier_versions(request, document, self.inputs)
-        violations = [*self._invalid_fields(request, document, earlier), *self._custom(request, document, earlier)]
+        violations = [*self._unless_replaced(request, document, earlier), *self._custom(request, document, earlier)]
+        violations = violations or list(self._unchecked_values(document, earlier))
         change = refused_update(request, document, earlier, is_exact=merge is not None and merge.history.is_exact)
-        if not (violations or change) or any(validate_value_types(document)):
-            return
-        record = record_of(SkippedObject("", request.key.kind, Place(), document))
-        release = Release([record], ())
-        if not release.resources:  # a hook may never run, and is recreated if it does
+        if not (violations or change) or any(validate_value_types(document)) or is_idle(document, self.inputs):
             return
         yield from violations
+        record = record_of(SkippedObject("", request.key.kind, Place(), document))
+        release = Release([record], ())
+        if not release.resources:  # a hook is recreated
+            return
         # Argo CD applies bindings with `kubectl auth reconcile`, which recreates one whose role changes.
         is_argo_cd = request.method is not None and request.method.applier.name == ARGO_CD.name
         is_recreated = is_argo_cd and type_of(document) in BINDING_TYPES
         is_spared = any(release.has_option(record, option) for option in (Option.FORCE, Option.CREATE_ONLY))
         if change and not (is_recreated or is_spared or request.may_recreate):
             yield change
+
+    def _unless_replaced(
+        self, request: AdmissionRequest, document: Document, earlier: EarlierVersions
+    ) -> Iterator[RuleViolation]:
+        """Doubt the errors that are due to a word in capitals. One that was deployed before must be a variable."""
+        violations = list(self._invalid_fields(request, document, earlier))
+        if not violations or (marked := with_marked_capitals(document)) == document:
+            yield from violations
+            return
+        certain_paths, new_paths = (
+            {violation.path for violation in self._invalid_fields(request, each, earlier)}
+            for each in (marked, with_marked_capitals(document, earlier.manifest))
+        )
+        for violation in violations:
+            if violation.path in certain_paths:
+                yield violation
+            elif violation.path in new_paths:
+                yield replace(violation, is_certain=False, origin=MAY_BE_REPLACED)
+
+    def _unchecked_values(self, document: Document, earlier: EarlierVersions) -> Iterator[RuleViolation]:
+        """Outside a gate, such a manifest stands for what a driver or a controller would write."""
+        from kschedctl.control_plane.admission.validation.other_kinds import lacks_rules
+
+        if not (self.inputs.release.is_for_deployment and lacks_rules(document)):
+            return
+        if document != earlier.manifest and with_kept_fields(document, earlier.live, {}) != earlier.live:
+            yield RuleViolation(
+                "",
+                f"the rules for a {document['kind']} are not simulated",
+                rule="apply-may-fail",
+                is_certain=False,
+                flaw="is of a kind whose values cannot be validated offline",
+                next_step="Ask the API server with --server-dry-run",
+            )
 
     def _invalid_fields(
         self, request: AdmissionRequest, document: Document, earlier: EarlierVersions
