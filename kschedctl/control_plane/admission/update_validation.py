@@ -144,7 +144,8 @@ def _removed_fields(old: TopLevel, new: TopLevel) -> list[str]:
 def omission_problems(old: TopLevel, new: TopLevel, gates: AdmissionGates) -> Problems:
     """Report the immutable fields that a manifest omits, for the case that the apply removes them."""
     for path in _removed_fields(old, new):
-        if path.startswith("spec.") and path != "spec.completions":  # its default depends on the parallelism
+        # The default of completions depends on the parallelism.
+        if path.startswith(("spec.", "metadata.")) and path != "spec.completions":
             problem = _immutable_error(Field(path), new, gates)
             yield replace(problem, hint=f"Restore the live {path}", changed_path=path)
 
@@ -293,7 +294,7 @@ def _immutable_fields(obj: TopLevel, *, is_complete: bool) -> dict[str, object]:
             return {
                 f"metadata.annotations[{_CLASS_ANNOTATION}]": default(annotated_class, ""),
                 "spec.accessModes": obj.spec.access_modes or None,
-                "spec.dataSource": default(obj.spec.data_source and obj.spec.data_source.restored_name, ""),
+                "spec.dataSource": default(_restored_source(obj), ""),
                 "spec.resources.limits": default(parse_quantities(obj.spec.resources.limits) or None, {}),
                 "spec.selector": default(obj.spec.selector, ()),
                 "spec.storageClassName": obj.spec.storage_class_name,
@@ -314,6 +315,11 @@ def _immutable_fields(obj: TopLevel, *, is_complete: bool) -> dict[str, object]:
         case PriorityClass():
             return {"value": obj.value, "preemptionPolicy": obj.preemption_policy}
     return {}
+
+
+def _restored_source(claim: PersistentVolumeClaim) -> str:
+    source = claim.spec.data_source
+    return f"{source.kind}/{source.name}" if source and source.restored_name else ""
 
 
 def _comparable_affinity(volume: PersistentVolume) -> list[object] | None:

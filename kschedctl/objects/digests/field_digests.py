@@ -24,7 +24,7 @@ from kschedctl.objects.digests.template_digest import (
     normalized,
 )
 from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
-from kschedctl.objects.kueue import QUEUE_LABEL
+from kschedctl.objects.kueue import KUEUE_GROUP, QUEUE_LABEL
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
@@ -53,11 +53,13 @@ APPLIED_LABELS: Final = "lastAppliedLabels"
 _OPTIONAL_FIELDS: Final[Mapping[type, str]] = {
     Job: "backoffLimitPerIndex completionMode completions managedBy podFailurePolicy successPolicy",
     StatefulSet: "podManagementPolicy serviceName",
-    PersistentVolumeClaim: "selector storageClassName volumeMode volumeName",
+    PersistentVolumeClaim: "dataSource selector storageClassName volumeMode volumeName",
     PersistentVolume: "nodeAffinity volumeMode",
 }
 JOB_POD_SPEC: Final = "spec.template.spec"
 """The key for the pod spec of a suspended or queued Job. The template's digest covers annotations, which change."""
+JOB_ANNOTATIONS: Final = "spec.template.metadata.annotations"
+"""The key for the annotations of that template, other than Kueue's."""
 _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _REMOVABLE: Final = (
     *("enableServiceLinks", "imagePullPolicy", "schedulerName", "schedulingGates", "serviceAccount"),
@@ -119,12 +121,21 @@ def _update_evidence(
         with suppress(AttributeError, KeyError, TypeError, ValueError, RecursionError):
             spec = (source if isinstance(source, Mapping) else msgspec.json.decode(source))["spec"]
             if not is_applied_pod:
-                return {JOB_POD_SPEC: compute_digest({"spec": spec["template"]["spec"]})}
+                return {
+                    JOB_POD_SPEC: compute_digest({"spec": spec["template"]["spec"]}),
+                    JOB_ANNOTATIONS: annotations_digest(spec["template"]),
+                }
             return {
                 APPLIED_VALUES: str(len(pod_values(applied_spec) & pod_values(spec))),
                 APP_ARMOR: str(len(app_armor_annotations(obj))),
             }
     return {}
+
+
+def annotations_digest(template: Mapping[str, Any]) -> str:
+    """Return the digest of a valid pod template's annotations, other than Kueue's."""
+    annotations = (template.get("metadata") or {}).get("annotations") or {}
+    return _digest({key: text or "" for key, text in annotations.items() if not key.startswith(f"{KUEUE_GROUP}/")})
 
 
 def app_armor_annotations(obj: TopLevel) -> list[str]:

@@ -8,12 +8,14 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kschedctl.control_plane.admission.feature_gates import AdmissionGates
+from kschedctl.control_plane.admission.pod_updates import changed_digests
 from kschedctl.control_plane.admission.rejection import FieldProblem, RuleViolation
 from kschedctl.control_plane.admission.update_validation import removal_problems, update_problems
 from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.admission.validation.manifests import manifest_problems
 from kschedctl.control_plane.admission.validation.value_types import validate_value_types, without_unknown_fields
 from kschedctl.control_plane.apiserver.earlier_versions import earlier_versions, exported_object
+from kschedctl.control_plane.apiserver.idle_manifests import is_idle
 from kschedctl.control_plane.apiserver.plugin import AdmissionPhase, AdmissionPlugin
 from kschedctl.control_plane.apiserver.request import AdmissionRequest, Verb
 from kschedctl.control_plane.apiserver.state import KnownCluster
@@ -23,7 +25,13 @@ from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.control_plane.workloads.replica_sets import is_same_template
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.containers import ResourceRequirements
-from kschedctl.objects.digests.field_digests import APPLIED_LABELS, JOB_POD_SPEC, value_count
+from kschedctl.objects.digests.field_digests import (
+    APPLIED_LABELS,
+    JOB_ANNOTATIONS,
+    JOB_POD_SPEC,
+    annotations_digest,
+    value_count,
+)
 from kschedctl.objects.digests.template_digest import compute_digest
 from kschedctl.objects.kueue import LocalQueue
 from kschedctl.objects.manifest_spec import without_manifest
@@ -52,7 +60,9 @@ class ObjectValidation(AdmissionPlugin):
 
     def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         """See `AdmissionPlugin.validate`. A dry run does not show what a server-side apply rejects."""
-        if request.object is None and _is_hook(request.document):  # it may never run
+        if request.object is None and _is_hook(request.document):  # it is recreated, if it runs at all
+            violations = [] if request.is_answered else list(self._invalid_fields(request))
+            yield from () if violations and is_idle(request.document or {}, self.inputs) else violations
             return
         violations = [] if request.is_answered else list(self._invalid_fields(request))
         yield from violations
@@ -106,7 +116,7 @@ class ObjectValidation(AdmissionPlugin):
         elif document:
             for problem in manifest_problems(obj, document, fallback, self.inputs.gates):
                 yield RuleViolation.of(problem, rule="apply-rejected")
-        problems = [] if live is None else list(self._update_problems(live, obj, document))
+        problems = [] if live is None else list(self._update_problems(live, obj, _as_patched(request, document)))
         if request.partial is not None and not document:
             from kschedctl.control_plane.apiserver.patch_validation import patch_violations
 
@@ -153,6 +163,16 @@ class ObjectValidation(AdmissionPlugin):
 
             has_ready_pod = workload_key(live) in cluster.cached(_ready_workloads)
             yield from webhook_problems(live, obj, has_ready_pod=has_ready_pod)
+
+
+def _as_patched(request: AdmissionRequest, document: Mapping[str, Any]) -> Mapping[str, Any]:
+    """A client-side apply identifies a Pod's host alias by its address, so it does not add a copy of one."""
+    aliases = Field("", document).at("spec.hostAliases").value
+    is_patch = request.method is not None and request.method.is_server_side is False and not request.method.replaces
+    if not (is_patch and isinstance(aliases, list)):
+        return document
+    distinct = [alias for index, alias in enumerate(aliases) if alias not in aliases[:index]]
+    return {**document, "spec": {**document["spec"], "hostAliases": distinct}}
 
 
 def _without_update_limits(live: TopLevel | None) -> TopLevel | None:
@@ -202,6 +222,11 @@ def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str
     if digest and stored and not any(validate_value_types(document)):
         specs = stored.get("spec"), document["spec"]["template"].get("spec")
         if all(compute_digest({"spec": spec}) != digest for spec in specs):
+            return True
+        # An admission check may have added to the live ones.
+        digests = live_job.metadata.kschedctl_digests or {}
+        written = {JOB_ANNOTATIONS: annotations_digest(stored)}
+        if not live_job.spec.suspend and any(changed_digests(digests, written, is_complete=False)):
             return True
     if live_job.spec.suspend:
         return not is_same_template(_fixed_while_suspended(applied, gates), _fixed_while_suspended(live, gates))

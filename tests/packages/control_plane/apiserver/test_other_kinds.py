@@ -231,7 +231,8 @@ def test_immutable_field_is_compared_with_the_base_revision(name):
     "manifest",
     [
         o.ingress("shop.${DOMAIN}"),
-        o.ingress("INGRESS_HOST"),
+        o.ingress("{{ host }}"),
+        o.ingress("__HOST__"),
         o.core("Secret", data={"a": "<path:vault/shop#token>"}),
         o.core("Secret", data={"a": "ENC[AES256_GCM,data:a]"}, type="ENC[a]", sops={}),
         o.core("Secret", data={"a": "ENC[AES256_GCM,data:a]"}, immutable="ENC[a]"),
@@ -240,8 +241,173 @@ def test_immutable_field_is_compared_with_the_base_revision(name):
         m.manifest("networking.k8s.io/v1", "KindOfTheFuture", "web"),
     ],
 )
-def test_placeholders_hooks_and_newer_kinds_are_not_judged(manifest):
+def test_placeholders_tests_and_newer_kinds_are_not_refused(manifest):
     assert refusal(manifest) is None
+
+
+@pytest.mark.parametrize(
+    ("manifest", "expected"),
+    [
+        (o.service(o.HTTP | {"protocol": "HTTP"}), "blocker"),
+        (o.service(o.HTTP | {"name": "HTTP"}), "blocker"),
+        (o.network_policy(port={"port": 53, "protocol": "UDP_"}), "blocker"),
+        (o.ingress("[shop].example.com"), "blocker"),
+        (o.with_metadata(o.service(), labels={"share": "50%"}), "blocker"),
+        (o.core("Secret", data={"a": "hunter$2"}), "blocker"),
+        (o.ingress("INGRESS_HOST", pathType="prefix"), "blocker"),
+        (o.ingress("INGRESS_HOST"), "unknown"),
+        (o.core("ConfigMap", "APP_SETTINGS"), "unknown"),
+        (o.with_metadata(o.service(), labels={"stage": "PROD"}), None),
+    ],
+)
+def test_capitals_and_brackets_are_judged(manifest, expected):
+    assert refusal(manifest) == expected
+
+
+def test_word_in_capitals_that_was_deployed_before_is_a_variable():
+    first = o.ingress("INGRESS_HOST")
+
+    assert refusal(o.ingress("INGRESS_HOST", path="/shop"), first) is None
+    assert refusal(o.ingress("OTHER_HOST"), first) == "unknown"
+
+
+@pytest.mark.parametrize(("key", "base_key", "expected"), [("KMS_KEY", "KMS_KEY", None), ("KMS_KEY", "a", "unknown")])
+def test_word_in_capitals_may_stand_for_an_immutable_value(key, base_key, expected):
+    def volume(handle):
+        return o.volume(iscsi=o.ISCSI | {"iscsiInterface": handle})
+
+    assert refusal(volume(key), volume(base_key), [live(volume("a"))]) == expected
+
+
+@pytest.mark.parametrize("flaw", [{"pathType": "prefix"}, {"path": 1}])
+@pytest.mark.parametrize(
+    ("annotations", "expected"),
+    [
+        ({"helm.sh/hook": "pre-install,pre-upgrade"}, "blocker"),
+        ({"argocd.argoproj.io/hook": "PostSync"}, "blocker"),
+        ({"helm.sh/hook": "pre-delete"}, None),
+        ({"argocd.argoproj.io/hook": "Skip"}, None),
+    ],
+)
+def test_hook_is_judged_if_it_runs(flaw, annotations, expected):
+    hooks = (o.with_metadata(each, annotations=annotations) for each in (o.ingress(), o.ingress(**flaw)))
+
+    assert list(map(refusal, hooks)) == [None, expected]
+
+
+@pytest.mark.parametrize(
+    ("operation", "patch_type", "expression", "expected"),
+    [
+        ("CREATE", "JSONPatch", "[JSONPatch{op: 'remove', path: '/a'}]", None),
+        ("DELETE", "JSONPatch", "[]", "blocker"),
+        ("CREATE", "ApplyConfiguration", "[]", "blocker"),
+        ("CREATE", "JSONPatch", "[JSONPatch{op: 'remove', path: params.path}]", "unknown"),
+    ],
+)
+def test_mutating_policy_is_validated(operation, patch_type, expression, expected):
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": [operation], "resources": ["configmaps"]}
+    mutation = {"patchType": patch_type, "jsonPatch": {"expression": expression}}
+    spec = {"matchConstraints": {"resourceRules": [rule]}, "mutations": [mutation], "reinvocationPolicy": "Never"}
+
+    assert (
+        refusal(m.manifest("admissionregistration.k8s.io/v1beta1", "MutatingAdmissionPolicy", "a", spec=spec))
+        == expected
+    )
+
+
+def address_range(cidr):
+    return m.manifest("networking.k8s.io/v1", "ServiceCIDR", "more", spec={"cidrs": [cidr]})
+
+
+@pytest.mark.parametrize(
+    ("cluster", "base", "expected"),
+    [
+        ([], None, "unknown"),
+        ([], [address_range("10.1.0.0/16")], "unknown"),
+        ([], [address_range("10.0.0.0/16")], None),
+        ([live(address_range("10.0.0.0/16"))], None, None),
+    ],
+    ids=["new", "changed", "as in the base revision", "as in the export"],
+)
+def test_kind_without_rules_is_uncertain_if_it_changes(cluster, base, expected):
+    assert weight_of("apply-may-fail", cluster, [address_range("10.0.0.0/16")], base) == expected
+
+
+def with_rule(rule, **size):
+    names = {"type": "array", "items": {"type": "string", "maxLength": 63}, **size}
+    spec = {"type": "object", "properties": {"names": names, "size": {"type": "integer"}}}
+    root = {
+        "type": "object",
+        "properties": {"spec": spec, "status": spec},
+        "x-kubernetes-validations": [{"rule": rule}],
+    }
+    version = {"name": "v1", "served": True, "storage": True, "subresources": {"status": {}}}
+    return o.definition(versions=[version | {"schema": {"openAPIV3Schema": root}}])
+
+
+PATTERN_RULE = "self.spec.names.all(name, name.matches('^[a-z]+$'))"
+
+
+@pytest.mark.parametrize(
+    ("valid", "invalid"),
+    [
+        (with_rule("self.spec.size > 1"), with_rule("self.spec.size > '1'")),
+        (with_rule("self.metadata.name != 'a'"), with_rule("self.metadata.namespace != 'a'")),
+        (with_rule(PATTERN_RULE, maxItems=100), with_rule(PATTERN_RULE)),
+    ],
+    ids=["type", "field", "cost"],
+)
+def test_rule_of_a_crd_must_compile(valid, invalid):
+    assert [refusal(valid), refusal(invalid), refusal(invalid, invalid)] == [None, "unknown", None]
+
+
+@pytest.mark.parametrize(("size", "expected"), [(3, None), (2, "unknown")])
+def test_rule_reads_the_status_in_an_export(size, expected):
+    gadget = m.manifest("example.org/v1", "Gadget", "web", m.NAMESPACE, spec={"size": 4})
+    cluster = [with_rule("self.spec.size >= self.status.size"), live(gadget | {"status": {"size": 3}})]
+
+    assert refusal(o.with_spec(gadget, size=size), cluster=cluster) == expected
+
+
+def claim(annotations=(), **spec):
+    manifest = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | spec)
+    return o.with_metadata(manifest, annotations=dict(annotations))
+
+
+BETA_CLASS = {"volume.beta.kubernetes.io/storage-class": "fast"}
+LIMITED = m.CLAIM_SPEC["resources"] | {"limits": {"storage": "9Gi"}}
+CLONE = {"kind": "PersistentVolumeClaim", "name": "old"}
+RESTORE = {"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": "old"}
+
+
+@pytest.mark.parametrize(
+    ("first", "edited"),
+    [
+        (claim(BETA_CLASS), claim()),
+        (claim(resources=LIMITED), claim()),
+        (claim(dataSource=CLONE), claim()),
+        (claim(dataSource=CLONE), claim(dataSource=RESTORE)),
+    ],
+    ids=["class annotation", "limit", "source", "kind of source"],
+)
+@pytest.mark.parametrize("has_base", [False, True])
+def test_claim_may_not_lose_an_immutable_field(first, edited, has_base):
+    own_annotations = applied(first)["metadata"]["annotations"] if not has_base else {}
+    stored = live(first, annotations=first["metadata"]["annotations"] | own_annotations)
+
+    def is_stopped(manifest):
+        codes = ("apply-rejected", "apply-may-fail")
+        return any(weight_of(code, [stored], [manifest], [first] * has_base) for code in codes)
+
+    assert (is_stopped(first), is_stopped(edited)) == (False, True)
+
+
+@pytest.mark.parametrize(("address", "expected"), [("192.0.2.1", None), ("192.0.2.2", "blocker")])
+def test_client_side_apply_adds_no_copy_of_a_host_alias(address, expected):
+    def pod(*addresses):
+        return m.pod("web", m.pod_spec(100, hostAliases=[{"ip": each, "hostnames": ["db"]} for each in addresses]))
+
+    assert refusal(pod("192.0.2.1", address), cluster=[applied(pod("192.0.2.1"))]) == expected
 
 
 @pytest.mark.parametrize(
@@ -347,6 +513,26 @@ def test_guess_for_a_flux_variable_is_not_judged(variables, expected):
 
     write_cluster()
     write_pull_request(files("old"), files("new"))
+
+    assert verdict("root") == expected
+
+
+@pytest.mark.needs("git", "kustomize")
+@pytest.mark.parametrize(
+    ("spec", "old_host", "expected"),
+    [
+        ({}, "a.io", "unknown"),
+        ({"postBuild": {"substitute": {"DOMAIN": "a.io"}}}, "a.io", "yes"),
+        ({}, "old.${DOMAIN}", "yes"),
+    ],
+    ids=["no postBuild", "substituted", "deployed before"],
+)
+def test_variable_needs_a_kustomization_that_substitutes_it(spec, old_host, expected):
+    def files(host):
+        return {"root/app.yaml": [kustomization(**spec)], "apps/ingress.yaml": [o.ingress(host)]}
+
+    write_cluster()
+    write_pull_request(files(old_host), files("shop.${DOMAIN}"))
 
     assert verdict("root") == expected
 
