@@ -98,6 +98,8 @@ class PolicyRequest(Struct, frozen=True):
         resource = {"group": group, "version": version, "resource": target.resource}
         groups = ["system:serviceaccounts", "system:serviceaccounts:kube-system", "system:authenticated"]
         user = {"username": f"system:serviceaccount:kube-system:{self.controller}", "groups": groups}
+        if target.subresource == "binding":
+            user = {"username": "system:kube-scheduler", "groups": ["system:authenticated"]}
         return {
             **{key: value for key, value in self.document["metadata"].items() if key in ("name", "namespace")},
             **dict.fromkeys(("subResource", "requestSubResource") if target.subresource else (), target.subresource),
@@ -225,7 +227,8 @@ def _inputs(request: PolicyRequest) -> tuple[dict[str, Any], dict[str, tuple[str
     attributes = request.attributes()
     known: dict[str, tuple[str, ...]] = {"authorizer": ()}
     known["request"] = (*attributes.keys() - {"userInfo"}, "namespace", "subResource", "requestSubResource")
-    known["request"] += ("userInfo.username", "userInfo.groups") if request.controller else ()
+    is_user_known = request.controller or request.target.subresource == "binding"
+    known["request"] += ("userInfo.username", "userInfo.groups") if is_user_known else ()
     if request.old_paths is not None:
         known["oldObject"] = request.old_paths
     metadata = {

@@ -108,6 +108,8 @@ class RuleViolation(FieldProblem, frozen=True, kw_only=True):
     """The fields of the pod that it demands, with their values. They are tried as a fix."""
     is_certain: bool = True
     """False if it depends on something that the input lacks, which the message then names."""
+    needs_exemption: bool = False
+    """Whether a policy that reads the object may deny it, unless the unknown user is exempt."""
     is_invalid: bool = False
     """Whether the error is in what the scheduler reads of a pod, so that reports call that pod invalid."""
     is_immutable: bool = False

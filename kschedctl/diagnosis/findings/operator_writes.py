@@ -18,7 +18,7 @@ from kschedctl.products.rollout_controllers import ROLLOUT_CONTROLLERS
 from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.workloads.operator_updates import replaced_pods
-from kschedctl.sources.operators.embedded_template import embedded_template_path, staged_strategy
+from kschedctl.sources.operators.embedded_template import RECREATED, embedded_template_path, staged_strategy
 
 _StandIn: TypeAlias = ReplicaSet | StatefulSet | DaemonSet
 _Managed: TypeAlias = Deployment | StatefulSet | DaemonSet
@@ -55,7 +55,7 @@ def _new_workload(stand_in: _StandIn) -> _Managed | None:
     )
     if not isinstance(stand_in, ReplicaSet):
         return replace(stand_in, metadata=metadata)
-    if staged_strategy(stand_in) is None:
+    if staged_strategy(stand_in) is None and RECREATED not in stand_in.metadata.annotations:
         return None
     spec = DeploymentSpec(
         replicas=stand_in.spec.replicas, selector=stand_in.spec.selector, template=stand_in.spec.template

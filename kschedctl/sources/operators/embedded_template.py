@@ -28,6 +28,7 @@ ROW_GAPS: Final = "kschedctl.dev/row-gaps"
 ELASTIC: Final = "kschedctl.dev/elastic"
 TEMPLATE_FROM: Final = "kschedctl.dev/template-from"
 """These annotations carry the `EmbeddedTemplate` attributes of the same names, one value per line."""
+RECREATED: Final = "kschedctl.dev/recreated"
 STRATEGY: Final = "kschedctl.dev/strategy"
 PLACEHOLDER_PATH: Final = ("kind",)
 """The path of the template that stands for a resource which was evaluated, and has no pods of its own."""
@@ -101,6 +102,7 @@ class EmbeddedTemplate(Struct, frozen=True):
         template_from: The `Kind/name` of the workload that holds the real template.
         elastic: Whether the operator adds pods under load.
         strategy: How the operator replaces running pods, if not all at once.
+        is_recreated: Whether it is that of a Deployment with the strategy Recreate.
         daemon_set_spec: Additional spec fields if the workload is a DaemonSet.
         selector: The labels of its running pods. Empty if `full_name` identifies them, and None if nothing does.
         is_instance: Whether it is for the one pod `full_name`, whose number the operator chooses.
@@ -125,6 +127,7 @@ class EmbeddedTemplate(Struct, frozen=True):
     elastic: bool = False
     budgets: Mapping[str, Mapping[str, Any]] = {}
     strategy: StagedStrategy | None = None
+    is_recreated: bool = False
     daemon_set_spec: Mapping[str, Any] | None = None
     selector: Mapping[str, str] | None = None
     is_instance: bool = False
@@ -184,6 +187,7 @@ class EmbeddedTemplate(Struct, frozen=True):
             UNMODELED_UPDATE: "\n".join(self.unmodeled_update),
             ROW_GAPS: "\n".join(self.row_gaps),
             ELASTIC: "true" if self.elastic else "",
+            RECREATED: "true" if self.is_recreated else "",
             TEMPLATE_FROM: self.template_from,
             STRATEGY: self.strategy and msgspec.json.encode(self.strategy).decode(),
             RUNNING: self.running and msgspec.json.encode(self.running).decode(),

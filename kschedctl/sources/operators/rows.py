@@ -153,7 +153,8 @@ def _workloads(row: Mapping[str, Any], scope: RowScope) -> list[EmbeddedTemplate
         case "DaemonSet":
             template = replace(template, daemon_set_spec={"updateStrategy": strategy.mapping()})
         case "Deployment":
-            template = replace(template, strategy=_deployment_strategy(strategy))
+            stages = _deployment_strategy(strategy)
+            template = replace(template, strategy=stages, is_recreated=stages is None)
     volumes = [
         {"name": name, "ephemeral": {"volumeClaimTemplate": {"spec": claim["spec"]}}} for name, claim in claims.items()
     ]

@@ -130,6 +130,10 @@ def _read_values(bound: BoundPolicy, refusal: PolicyRefusal, views: RequestViews
             yield f"{path[-1]}: {json.dumps(value)}"
 
 
+def _weighs_user_and_object(bound: BoundPolicy) -> bool:
+    return "object" in bound.reads.names and not bound.reads.names.isdisjoint(("authorizer", "userInfo"))
+
+
 def _parameter_key(bound: BoundPolicy, namespace: str) -> tuple[str, str, str] | None:
     kind = bound.policy.spec.param_kind
     reference = bound.binding.spec.param_ref
@@ -190,6 +194,7 @@ class ValidatingPolicies(PolicyEvaluator):
             read_values=tuple(_read_values(bound, refusal, views)),
             parameters=_parameter_key(bound, views.request.key.namespace),
             is_certain=refusal.is_certain,
+            needs_exemption=not refusal.is_evident and _weighs_user_and_object(bound),
             policy_message=reason if refusal.is_certain else "",
             next_step="" if refusal.is_certain else _ASK_SERVER if has_dry_run else _ASK_KUBECTL,
         )

@@ -1,7 +1,8 @@
 """Put to the admission policies the requests that come with new pods, but that no simulation sends.
 
-Who sends them differs between clusters, so only a denial that holds for any user counts. Even that is uncertain: the
-scheduler may choose another node, and a rollout controller or an operator may add to its workload.
+The input does not show as which user an operator or a rollout controller sends them. So a denial counts if it holds
+for any user, or if it depends on the object and the live workload shows no exemption. Even that is uncertain: the
+scheduler may choose another node, and such a controller may add to its workload.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.admission.rejection import RuleViolation
 from kschedctl.control_plane.admission.webhook_rules import covers
 from kschedctl.control_plane.apiserver.request import AdmissionRequest, Undecided
 from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import find_workload, root_owner
@@ -22,9 +24,10 @@ from kschedctl.diagnosis.findings.requested_pods import requested_pods
 from kschedctl.diagnosis.findings.subjects import CreatedPods
 from kschedctl.objects.admission_policies import ValidatingAdmissionPolicy
 from kschedctl.objects.apps import ReplicaSet
-from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.products.rollout_controllers import ROLLOUT_CONTROLLERS
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.sources.operators.embedded_template import embedded_template_path
 
 
@@ -43,12 +46,29 @@ def denied_side_requests(created: CreatedPods) -> Iterator[Finding]:
         requests += operator_writes(created)
     denied: dict[WorkloadKey, Undecided] = {}
     for request in (request for request in requests if request.workload not in denied):
-        violations = created.session.admission_control.admit(request).request.violations
-        denials = [each for each in violations if each.is_certain and each.rule == ADMISSION_POLICY.id]
-        if denials:
+        if denials := _denials(created, request):
             doubts = tuple(replace(denial, is_certain=False) for denial in denials)
             denied[request.workload] = Undecided(replace(request, violations=doubts))
     return write_findings(denied.values())
+
+
+def _denials(created: CreatedPods, request: AdmissionRequest) -> list[RuleViolation]:
+    admit = created.session.admission_control.admit
+    violations = [each for each in admit(request).request.violations if each.rule == ADMISSION_POLICY.id]
+    exempting = set()
+    if any(each.needs_exemption for each in violations) and (live := _live_version(created, request)):
+        earlier = replace(request, object=live, submitted=live)
+        exempting = {each.culprit for each in admit(earlier).request.violations}
+    return [each for each in violations if each.is_certain or (each.needs_exemption and each.culprit not in exempting)]
+
+
+def _live_version(created: CreatedPods, request: AdmissionRequest) -> TopLevel | None:
+    """Return what the same sender has written before: the object itself, or the ReplicaSet of the running pods."""
+    store = loaded_records(created.session.autoscaling.loaded).store
+    if request.old_object is not None or request.key.kind != "ReplicaSet":
+        return request.old_object
+    owners = (store.ownership.owner_chain(pod)[0] for pod in store.descendant_pods(request.workload))
+    return next(filter(None, map(store.ownership.workload, owners)), None)
 
 
 def _bindings(created: CreatedPods) -> list[AdmissionRequest]:

@@ -240,3 +240,39 @@ def test_policy_may_deny_a_preemption_in_an_outage(command, filler_cpu, expressi
 
     assert ("admission-policy" in {each["code"] for each in report["findings"]}) == is_doubted
     assert (report["verdict"] == "yes") != is_doubted
+
+
+IS_SERVICE_ACCOUNT = [
+    {"name": "robots", "expression": "request.userInfo.username.startsWith('system:serviceaccount:')"}
+]
+
+
+def is_denied(cluster, resource):
+    report = Case("simulate", [*NODES, *BYSTANDER, *cluster], [resource]).report()
+    return "admission-policy" in {each["code"] for each in report["findings"]}
+
+
+@pytest.mark.parametrize(
+    ("live", "maximum", "expected"),
+    [([], 2, True), ([], 3, False), (prometheus_stateful_set(), 2, True), (prometheus_stateful_set(), 1, False)],
+    ids=["new", "allowed", "scaled up", "the operator is exempt"],
+)
+def test_policy_for_some_users_may_apply_to_an_operator(live, maximum, expected):
+    rule = policy("size", ["statefulsets"], f"object.spec.replicas <= {maximum}", matchConditions=IS_SERVICE_ACCOUNT)
+
+    assert is_denied([*live, *rule], prometheus(3)) == expected
+
+
+@pytest.mark.parametrize(("user", "expected"), [("system:kube-scheduler", True), ("other-scheduler", False)])
+def test_binding_comes_from_the_scheduler(user, expected):
+    conditions = [{"name": "sender", "expression": f"request.userInfo.username == '{user}'"}]
+
+    assert is_denied(policy("nodes", ["pods/binding"], "false", matchConditions=conditions), web(1)) == expected
+
+
+@pytest.mark.parametrize(("instances", "expected"), [(3, True), (2, False)])
+def test_policy_may_deny_a_deployment_that_is_recreated(instances, expected):
+    spec = {"cluster": {"name": "db"}, "instances": instances, "deploymentStrategy": {"type": "Recreate"}}
+    pooler = m.manifest("postgresql.cnpg.io/v1", "Pooler", "pool", "shop", spec=spec)
+
+    assert is_denied(policy("size", ["deployments"], "object.spec.replicas <= 2"), pooler) == expected
