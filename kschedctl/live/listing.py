@@ -23,6 +23,7 @@ from kschedctl.sources.applied.kept_annotations import AnnotationFilter
 from kschedctl.sources.parsing.line_map import FieldPath, path_text
 from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode_slowly
 from kschedctl.sources.recorded.cluster_autoscaler import with_autoscaler_command
+from kschedctl.sources.recorded.controller_settings import with_controller_flags
 from kschedctl.sources.recorded.csi_registration import with_csi_driver
 from kschedctl.sources.recorded.evidence import Evidence, with_managed_fields
 from kschedctl.sources.recorded.ready_times import with_ready_time
@@ -248,7 +249,7 @@ class _Lister:
                 raise self._decode_error((), str(error)) from None
         if self._on_source is not None:
             self._on_source(obj, raw_json)
-        obj = with_csi_driver(with_field_digests(obj, raw_json), raw_json)
+        obj = with_controller_flags(with_csi_driver(with_field_digests(obj, raw_json), raw_json), raw_json)
         obj = with_managed_fields(with_autoscaler_command(with_digest(obj, raw_json), raw_json), raw_json)
         if isinstance(obj, Pod):
             obj = with_ready_time(obj, raw_json)

@@ -104,6 +104,8 @@ class Deployment(TopLevel, frozen=True):
     kschedctl_had_karpenter_label: bool = False
     """Whether redaction has replaced the label that shows that it runs Karpenter."""
     status: WorkloadStatus = WorkloadStatus()
+    kschedctl_flags: dict[str, str] | None = None
+    """Those of `controller_flags` that it sets."""
 
 
 class StatefulSetOrdinals(KubeObject, frozen=True):
@@ -164,6 +166,8 @@ class StatefulSet(TopLevel, frozen=True):
 
     spec: StatefulSetSpec = StatefulSetSpec()
     status: StatefulSetStatus = StatefulSetStatus()
+    kschedctl_flags: dict[str, str] | None = None
+    """Those of `controller_flags` that it sets."""
 
 
 class RollingUpdateDaemonSet(KubeObject, frozen=True):

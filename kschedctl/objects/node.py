@@ -88,6 +88,8 @@ class Node(TopLevel, frozen=True):
     status: NodeStatus = NodeStatus()
     kschedctl_kubectl_labels: tuple[str, ...] = ()
     """The keys of the labels that only kubectl manages, if `managedFields` show any."""
+    kschedctl_kubectl_taints: bool = False
+    """Whether kubectl was the last to write its taints."""
 
     @property
     def is_down(self) -> bool:

@@ -1,4 +1,4 @@
-"""The setting with which Argo CD waits for the health of the Applications that an Application deploys."""
+"""What the scripts with which Argo CD judges the health of Applications and other custom resources look at."""
 
 from __future__ import annotations
 
@@ -23,6 +23,24 @@ _SCRIPTS: Final = (
 SETTING_KINDS: Final = ("ConfigMap", "Application", "HelmRelease")
 HEALTH_CHECKED: Final = "kschedctl.dev/health-checked"
 """On a rendered Application: its repository has such a script."""
+_FAILING_STATES: Final = {
+    "Available": "False",
+    "Degraded": "True",
+    "Healthy": "False",
+    "Ready": "False",
+    "Synced": "False",
+}
+
+
+def failing_condition(obj: Mapping[str, Any]) -> str:
+    """Return a condition of a live resource that a health check would not pass, such as `Ready=False`."""
+    status = obj.get("status")
+    conditions = status.get("conditions") if isinstance(status, Mapping) else None
+    for condition in conditions if isinstance(conditions, list) else ():
+        for name, state in _FAILING_STATES.items() if isinstance(condition, Mapping) else ():
+            if (condition.get("type"), condition.get("status")) == (name, state):
+                return f"{name}={state}"
+    return ""
 
 
 def checks_applications(obj: Mapping[str, Any]) -> bool:

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from functools import cached_property
 from typing import NamedTuple
 
+from kschedctl.control_plane.apiserver.earlier_versions import with_kept_fields
 from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.control_plane.workloads.application_order import has_health_script
 from kschedctl.control_plane.workloads.applications import argo_application_of
@@ -19,10 +20,13 @@ from kschedctl.control_plane.workloads.release import Release, ReleaseStep, is_h
 from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.errors import Place
 from kschedctl.objects.apps import CronJob
+from kschedctl.objects.kinds import is_built_in_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.products.argo_health import checks_applications, failing_condition
 from kschedctl.products.deploy_tools import ARGO_CD, Option, Phase
 from kschedctl.products.sync_errors import RENDERED
+from kschedctl.sources.parsing.provenance import SkippedObject
 from kschedctl.sources.parsing.untyped_data import mapping_at
 from kschedctl.whatif.base_revision import keys_as_in_base
 from kschedctl.whatif.deletion_marks import skipped_key
@@ -89,7 +93,8 @@ def held_applications(release: Release, manifests: ManifestSet, result: Simulati
     Argo CD knows the health of an Application only from a script, which is taken to pass on that of its objects.
     """
     children = [each for each in applications_in(manifests) if argo_application_of(record_of(each.skipped))]
-    if not (children and has_health_script(manifests)):
+    settings = result.session.admission_inputs.cluster.exported.of_kind("", "ConfigMap", name_suffix="argocd-cm")
+    if not (children and (has_health_script(manifests) or any(map(checks_applications, settings)))):
         return
     pending, unhealthy = _stuck_workloads(result)
     sync = _Sync(release, manifests, result)
@@ -100,6 +105,31 @@ def held_applications(release: Release, manifests: ManifestSet, result: Simulati
             wave = weight_of(record, ARGO_CD)
             if held := sync.held_by(record, (Phase.MAIN, wave)):
                 yield HeldWave(key, wave, held, key in pending, is_certain=False, application=child.key)
+
+
+def held_by_resources(
+    release: Release, manifests: ManifestSet, result: SimulationResult
+) -> Iterator[tuple[HeldWave, str]]:
+    """Yield each custom resource that an export shows to be failing, with its condition, if the change leaves it so.
+
+    A Lua script decides its health. Those scripts, bundled or in argocd-cm, mostly read these conditions.
+    """
+    exported = result.session.admission_inputs.cluster.exported
+    sync = _Sync(release, manifests, result)
+    for document in manifests.raw_input.documents if manifests.raw_input and exported else ():
+        data = document.data
+        if document.object_indexes or is_built_in_group(data["apiVersion"]) or data["kind"] == "Application":
+            continue
+        skipped = SkippedObject(data["apiVersion"], data["kind"], document.place, data)
+        key, record = skipped_key(skipped, manifests.namespace), record_of(skipped)
+        live = exported.find(data["apiVersion"], *key) or {}
+        condition = failing_condition(live)
+        if not condition or is_hook(record) or release.has_option(record, Option.SKIP_HEALTH_CHECK):
+            continue
+        is_unchanged = with_kept_fields(data.get("spec"), live.get("spec"), {}) == live.get("spec")
+        wave = weight_of(record, ARGO_CD)
+        if is_unchanged and (held := sync.held_by(record, (Phase.MAIN, wave))):
+            yield HeldWave(key, wave, held, is_pending=False, is_certain=False), condition
 
 
 def held_dependents(release: Release, manifests: ManifestSet, result: SimulationResult) -> Iterator[HeldDependent]:

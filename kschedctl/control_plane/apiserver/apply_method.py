@@ -156,7 +156,7 @@ class ApplyMethods:
         return next((choice for value, choice in setting.choices.items() if value in values), default)
 
     def _resource(self, setting: ApplySetting, marks: Mapping[str, Any]) -> Field | None:
-        """Return the Application or HelmRelease that an object names, if the manifests have it."""
+        """Return the Application or HelmRelease that an object names, from the manifests or else an export."""
         name = str(marks.get(setting.name_key, "")).partition(":")[0]
         namespace = marks.get(setting.namespace_key)
         for resource in self._resources.get((setting.kind, name), ()):
@@ -167,9 +167,10 @@ class ApplyMethods:
     @cached_property
     def _resources(self) -> dict[tuple[str, str], list[Field]]:
         resources: dict[tuple[str, str], list[Field]] = {}
-        for skipped in self._manifests.skipped_objects:
-            resource = Field("", skipped.data)
-            resources.setdefault((skipped.kind, resource.at("metadata.name").text), []).append(resource)
+        written = ((skipped.kind, skipped.data) for skipped in self._manifests.skipped_objects)
+        for kind, data in (*written, *((each["kind"], each) for each in self._manifests.live_bundles)):
+            resource = Field("", data)
+            resources.setdefault((kind, resource.at("metadata.name").text), []).append(resource)
         return resources
 
 

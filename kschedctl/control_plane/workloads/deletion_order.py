@@ -33,7 +33,7 @@ def replica_deletion_order(
     """Sort pods in the order that a ReplicaSet deletes them, as upstream ActivePodsWithRanks does.
 
     The criteria, in order: unassigned, earlier phase, not ready, lower deletion cost, more related pods on the same
-    node, ready for a shorter time, lower UID. The start time stands in for a ready time that is close to it.
+    node, ready for a shorter time, lower UID. The start time stands in for a ready time that the input lacks.
     Restart counts decide only between pods that became ready in the same second, which `rank` orders.
 
     Args:

@@ -76,6 +76,7 @@ class ManifestSet(Struct, frozen=True):
         is_for_deployment: Whether a gate judges them, so that no object may be merely hypothetical.
         base_resources: The custom resources of the base revision. Those of a base revision are its own.
         live_resources: The custom resources in the cluster input.
+        live_bundles: The Applications and HelmReleases of an export. Their settings count unless a manifest has them.
         objections: The edits of custom resources that their operators refuse, or may.
         helm: How Helm applies them, if they were rendered from a chart.
         is_baseline: Whether they only show the cluster without the change that a gate judges.
@@ -101,6 +102,7 @@ class ManifestSet(Struct, frozen=True):
     is_for_deployment: bool = False
     base_resources: Mapping[WorkloadKey, Mapping[str, Any]] = {}
     live_resources: Sequence[SkippedObject] = ()
+    live_bundles: Sequence[Mapping[str, Any]] = ()
     objections: Sequence[EditObjection] = ()
     helm: HelmRun | None = None
     is_baseline: bool = False

@@ -136,7 +136,9 @@ def _step(wait: LateWait) -> str:
 def _raise_timeout(wait: LateWait) -> str:
     assert wait.helm is not None
     owner = f" of {wait.helm.resource.in_words}" if wait.helm.resource else ""
-    owner = f" in {SYNC_TIMEOUT.config_map}" if wait.helm.is_sync else owner
+    if wait.helm.is_sync:
+        is_flag = wait.helm.setting != SYNC_TIMEOUT.key
+        owner = " of Argo CD's application controller" if is_flag else f" in {SYNC_TIMEOUT.config_map}"
     return f"Raise {wait.helm.setting}{owner} to more than {wait.seconds:.0f}s"
 
 

@@ -13,8 +13,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.admission.validation.field import Field
 from kschedctl.control_plane.apiserver.apply_method import ApplyMethods
 from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.applications import argo_application_of
 from kschedctl.control_plane.workloads.deletion import Fate
 from kschedctl.control_plane.workloads.merge.documents import REPLICAS
 from kschedctl.control_plane.workloads.release import Release
@@ -22,7 +24,12 @@ from kschedctl.control_plane.workloads.replica_bounds import scale_target_key
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.diagnosis.causes.suspects.bisection import smallest_set
 from kschedctl.diagnosis.findings.checks.deleted_volumes import VOLUME_DELETED, doubt_about_race
-from kschedctl.diagnosis.findings.checks.merges import doubt_about_merges, doubt_about_pruning, doubt_about_tool
+from kschedctl.diagnosis.findings.checks.merges import (
+    doubt_about_merges,
+    doubt_about_pruning,
+    doubt_about_syncing,
+    doubt_about_tool,
+)
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
@@ -71,6 +78,12 @@ def other_applies(prepared: PreparedSimulation, pruned: Sequence[TopLevel]) -> l
             _never_pruned(prepared, pruned),
             partial(_without_pruning, prepared, pruned),
             lambda keys, problem, _: doubt_about_pruning(keys, problem),
+            Alternative.NO_PRUNING,
+        ),
+        OtherApply(
+            _kept_by_applications(prepared, pruned),
+            partial(_without_pruning, prepared, pruned),
+            lambda keys, problem, _: doubt_about_syncing(keys, problem),
             Alternative.NO_PRUNING,
         ),
         _pruning_race(prepared, pruned),
@@ -140,6 +153,23 @@ def _never_pruned(prepared: PreparedSimulation, pruned: Sequence[TopLevel]) -> l
         if methods.of_object(manifest).applier in KUBECTL_COMMANDS and not is_marked:
             keys.append(key_of(manifest))
     return keys
+
+
+def _kept_by_applications(prepared: PreparedSimulation, pruned: Sequence[TopLevel]) -> list[WorkloadKey]:
+    """Return the objects whose Application only an export has, and which that does not prune by itself."""
+    release = prepared.release
+    written = {
+        Field("", obj.data).at("metadata.name").text for obj in release.skipped_objects if obj.kind == "Application"
+    }
+    names = set[str]()
+    for application in (Field("", each) for each in release.live_bundles if each["kind"] == "Application"):
+        name, automated = application.at("metadata.name").text, application.at("spec.syncPolicy.automated")
+        if name not in written and (automated["enabled"].is_false or not automated["prune"].is_true):
+            names |= {name, f"{application.at('metadata.namespace').text}_{name}"}
+    if not (names and pruned):
+        return []
+    steps = Release(pruned, prepared.cluster.objects)
+    return [key_of(obj) for obj in steps.resources if argo_application_of(steps.live_object(obj)) in names]
 
 
 def _without_pruning(

@@ -1,4 +1,4 @@
-"""The VPA's updater with its default flags, for the VPAs that manifests or changes switch on or edit.
+"""The VPA's updater, for the VPAs that manifests or changes switch on or edit.
 
 It follows pkg/updater of VPA 1.8.1. Admission then gives the replacement pods their new requests.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -17,7 +17,9 @@ from kschedctl.control_plane.scheduler.cache.mutation.vertical_autoscaler import
     resized_spec,
     vpa_target,
 )
+from kschedctl.control_plane.scheduler.framework.configuration.duration import parse_duration
 from kschedctl.control_plane.workloads import WorkloadKey, replica_count
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
@@ -33,9 +35,13 @@ from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
 
 _EVICTING_MODES: Final = ("", "Auto", "Recreate")
-_MIN_REPLICAS: Final = 2
-_MIN_AGE_SECONDS: Final = 12 * 3600
-_MIN_CHANGE: Final = 0.1
+
+
+class _Flags(NamedTuple):
+    min_replicas: float = 2
+    eviction_tolerance: float = 0.5
+    min_change: float = 0.1
+    min_age_seconds: float = 12 * 3600
 
 
 class VpaUpdater(Controller):
@@ -52,7 +58,8 @@ class VpaUpdater(Controller):
         """Run one loop of the updater."""
         if not (self._targets and _is_installed(api_state)):
             return False
-        return bool(sum(_update(api_state, key) for key in sorted(self._targets)))
+        flags = _flags_of(api_state)
+        return bool(sum(_update(api_state, key, flags) for key in sorted(self._targets)))
 
 
 def targets_of_changed_vpas(api_state: ApiState) -> Iterator[WorkloadKey]:
@@ -105,7 +112,23 @@ def _is_installed(api_state: ApiState) -> bool:
     return all(any(map(component.version_in, images)) for component in VPA_COMPONENTS)
 
 
-def _update(api_state: ApiState, key: WorkloadKey) -> int:
+def _flags_of(api_state: ApiState) -> _Flags:
+    from kschedctl.products import controller_flags as known  # few questions edit a VPA
+
+    rows = (known.VPA_MIN_REPLICAS, known.VPA_EVICTION_TOLERANCE, known.VPA_UPDATE_THRESHOLD, known.VPA_LIFETIME)
+    texts = (row.value_in(api_state.all(Deployment)) for row in rows)
+    return _Flags(*(_amount(text, default) for text, default in zip(texts, _Flags(), strict=True)))
+
+
+def _amount(text: str, default: float) -> float:
+    """Return a number, or the seconds of a duration."""
+    try:
+        return parse_duration(text) / 10**9 if text[-1:].isalpha() else float(text)
+    except ValueError:
+        return default
+
+
+def _update(api_state: ApiState, key: WorkloadKey, flags: _Flags) -> int:
     """Evict as many due pods of a workload as its restrictions allow, and return their number."""
     if (vpa := active_vpa(api_state, key)) is None:
         return 0
@@ -117,31 +140,34 @@ def _update(api_state: ApiState, key: WorkloadKey) -> int:
     live_pods = (pod for pod in api_state.descendant_pods(key) if pod.metadata.controller and not pod.is_terminating)
     evicted: list[Pod] = []
     for owner, pods in group_pairs((api_state.ownership.owner_chain(pod)[0], pod) for pod in live_pods).items():
-        max_evicted = len(evicted) + _eviction_allowance(api_state, owner, pods, policy.min_replicas or _MIN_REPLICAS)
+        if len(pods) < (policy.min_replicas or flags.min_replicas):
+            continue
+        max_evicted = len(evicted) + _eviction_allowance(api_state, owner, pods, flags.eviction_tolerance)
         for pod in api_state.order.shuffled(pods, lambda pod: pod.name):
-            if len(evicted) < max_evicted and _is_due(api_state, pod, vpa, limit_ranges) and not pdbs.refusing(pod):
+            is_due = len(evicted) < max_evicted and _is_due(api_state, pod, vpa, limit_ranges, flags)
+            if is_due and not pdbs.refusing(pod):
                 if isinstance(api_state.submit(AdmissionRequest.eviction(pod)), Refused):
                     break
                 pdbs.request_eviction(pod)
                 evicted.append(pod)
     for pod in evicted:
         api_state.evict_pod(pod, shutdown_mode(api_state, pod))
-    note = f"{key}: the VPA updater evicts pods to resize them, assuming its default flags"
+    note = f"{key}: the VPA updater evicts pods to resize them{', assuming its default flags' * (flags == _Flags())}"
     if evicted and note not in api_state.notes:
         api_state.notes.append(note)
     return len(evicted)
 
 
-def _eviction_allowance(api_state: ApiState, owner: WorkloadKey, pods: Sequence[Pod], min_replicas: int) -> int:
-    """Follow upstream isPodDisruptable: half of the replicas may be down, and at least one."""
-    if len(pods) < min_replicas:
-        return 0
+def _eviction_allowance(api_state: ApiState, owner: WorkloadKey, pods: Sequence[Pod], tolerance: float) -> int:
+    """Follow upstream isPodDisruptable: a share of the replicas may be down, and at least one."""
     workload = api_state.ownership.workload(owner)
     configured = (workload and replica_count(workload)) or len(pods)
-    return sum(bool(pod.spec.node_name) for pod in pods) - configured + max(configured // 2, 1)
+    return sum(bool(pod.spec.node_name) for pod in pods) - configured + max(int(configured * tolerance), 1)
 
 
-def _is_due(api_state: ApiState, pod: Pod, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]) -> bool:
+def _is_due(
+    api_state: ApiState, pod: Pod, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange], flags: _Flags
+) -> bool:
     """Follow upstream GetUpdatePriority and AddPod. A pod of this simulation already has the recommendation."""
     if not pod.spec.node_name or pod_key(pod) in api_state.tracked_by_key or pod_key(pod) in api_state.outdated_pods:
         return False
@@ -159,9 +185,10 @@ def _is_due(api_state: ApiState, pod: Pod, vpa: VerticalPodAutoscaler, limit_ran
         requested[resource] += request.milli_value()
         recommended[resource] += target.milli_value()
     start_time = epoch_seconds(pod.status.start_time)
-    if start_time is None or (api_state.snapshot_time or 0) - start_time < _MIN_AGE_SECONDS:
+    if start_time is None or (api_state.snapshot_time or 0) - start_time < flags.min_age_seconds:
         return False
-    return sum(abs(total - recommended[name]) / max(total, 1) for name, total in requested.items()) >= _MIN_CHANGE
+    change = sum(abs(total - recommended[name]) / max(total, 1) for name, total in requested.items())
+    return change > 0 and change >= flags.min_change
 
 
 def _capped(

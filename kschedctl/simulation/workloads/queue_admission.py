@@ -533,9 +533,9 @@ class QueueAdmission:
                 if victim.preemptions and record is not None:
                     preemptor = owner_key(victim.preemptions[-1].by.source)
                     name = f"{preemptor.namespace}/{preemptor.name}"
-                    api_state.preempt(record, pod.spec.node_name, name, ShutdownMode.IMMEDIATE, violates_pdb=False)
+                    api_state.preempt(record, pod.spec.node_name, name, ShutdownMode.PROMPT, violates_pdb=False)
                 else:
-                    api_state.evict_pod(pod, ShutdownMode.IMMEDIATE, PodOrigin.PREEMPTED)
+                    api_state.evict_pod(pod, ShutdownMode.PROMPT, PodOrigin.PREEMPTED)
 
     def _apply_partial_admissions(self) -> bool:
         """Lower the parallelism of the Jobs that were admitted with fewer pods."""

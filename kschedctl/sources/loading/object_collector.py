@@ -57,6 +57,7 @@ from kschedctl.sources.recorded.cluster_autoscaler import (
     is_autoscaler_config_map,
     with_autoscaler_command,
 )
+from kschedctl.sources.recorded.controller_settings import with_controller_flags
 from kschedctl.sources.recorded.csi_registration import with_csi_driver
 from kschedctl.sources.recorded.evidence import EVIDENCE_TYPES, with_managed_fields
 from kschedctl.sources.recorded.object_names import NAMED_TYPES
@@ -447,7 +448,7 @@ class ObjectCollector(CollectedObjects):
         """Add what only the source data shows. A manifest keeps its source; a snapshot already has it all."""
         if self._in_snapshot:
             return obj
-        obj = with_csi_driver(obj, source)
+        obj = with_controller_flags(with_csi_driver(obj, source), source)
         if self.check_fields:
             # Validation digests the other kinds itself, and only if they exist.
             is_compared = isinstance(obj, NodePool | Ec2NodeClass | ScaledObject)

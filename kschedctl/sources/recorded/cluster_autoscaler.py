@@ -172,10 +172,10 @@ def with_autoscaler_command(obj: _T, raw_object: Mapping[str, Any] | msgspec.Raw
     if not isinstance(obj, Deployment) or obj.kschedctl_autoscaler is not None:
         return obj
     if (karpenter_index := controller_container_index(obj)) is not None:
-        return _with_karpenter_settings(obj, _container_data(raw_object, karpenter_index))
+        return _with_karpenter_settings(obj, container_data_of(raw_object, karpenter_index))
     for index, container in enumerate(obj.spec.template.spec.containers):
         if _runs_cluster_autoscaler(obj, container):
-            command_words = _command_words(_container_data(raw_object, index))
+            command_words = command_words_of(container_data_of(raw_object, index))
             return replace(obj, kschedctl_autoscaler=_parse_command(container, command_words))
     return obj
 
@@ -193,7 +193,8 @@ def _runs_cluster_autoscaler(deployment: Deployment, container: Container) -> bo
     return container.name == chart_name and chart_name.endswith(f"-{_PROGRAM}")
 
 
-def _container_data(raw_object: Mapping[str, Any] | msgspec.Raw | memoryview, index: int) -> Mapping[str, Any]:
+def container_data_of(raw_object: Mapping[str, Any] | msgspec.Raw | memoryview, index: int) -> Mapping[str, Any]:
+    """Return a container of a workload's source data."""
     raw_deployment = raw_object if isinstance(raw_object, Mapping) else msgspec.json.decode(raw_object)
     return raw_deployment["spec"]["template"]["spec"]["containers"][index] or {}
 
@@ -212,9 +213,9 @@ def _with_karpenter_settings(deployment: _T, container_data: Mapping[str, Any]) 
             deployment = replace(deployment, kschedctl_reserved_enis=int(value))
         elif name == "PREFERENCE_POLICY":
             deployment = _with_preference_policy(deployment, value)
-    for value in re.findall(r"(?:^| )--?reserved-enis[= ]([0-9]{1,3})\b", " ".join(_command_words(container_data))):
+    for value in re.findall(r"(?:^| )--?reserved-enis[= ]([0-9]{1,3})\b", " ".join(command_words_of(container_data))):
         deployment = replace(deployment, kschedctl_reserved_enis=int(value))
-    for value in re.findall(r"(?:^| )--?preference-policy[= ](\S+)", " ".join(_command_words(container_data))):
+    for value in re.findall(r"(?:^| )--?preference-policy[= ](\S+)", " ".join(command_words_of(container_data))):
         deployment = _with_preference_policy(deployment, value)
     return deployment
 
@@ -223,7 +224,8 @@ def _with_preference_policy(deployment: _T, value: str) -> _T:
     return replace(deployment, kschedctl_preference_policy=value if value in PREFERENCE_POLICIES else UNREAD_SETTING)
 
 
-def _command_words(container_data: Mapping[str, Any]) -> list[str]:
+def command_words_of(container_data: Mapping[str, Any]) -> list[str]:
+    """Return a container's command and arguments."""
     word_lists = (container_data.get(key) for key in ("command", "args"))
     return [str(word) for word_list in word_lists if isinstance(word_list, list) for word in word_list]
 

@@ -61,7 +61,7 @@ class ExportedObjects(msgspec.Struct, frozen=True):
                 for setting in CONFIG_MAP_SETTINGS:
                     if (text := setting.value_in(document)) is not None:
                         self._settings[setting.key, key] = text
-            elif not metadata.owner_references or kind == "VolumeSnapshot":
+            elif not metadata.owner_references or kind in ("Application", "VolumeSnapshot"):
                 self._encoded[key] = encoded
 
     def add_simulated(self, obj: TopLevel, kind: Kind, source: _Source) -> None:
@@ -88,6 +88,11 @@ class ExportedObjects(msgspec.Struct, frozen=True):
         live = (text for (key, _), text in self._settings.items() if key == setting.key)
         written = (text for text in map(setting.value_in, manifests) if text is not None)
         return next(chain(written, live), "")
+
+    def bundles(self) -> list[dict[str, Any]]:
+        """Return the Applications of Argo CD and the HelmReleases of Flux."""
+        types = (("argoproj.io", "Application"), ("helm.toolkit.fluxcd.io", "HelmRelease"))
+        return [each | {"kind": kind} for group, kind in types for each in self.of_kind(group, kind)]
 
     def of_kind(self, group: str, kind: str, *, name_suffix: str = "") -> Iterator[dict[str, Any]]:
         """Yield the objects of a kind whose names have a suffix."""

@@ -1,4 +1,4 @@
-"""Read which labels of a node only kubectl manages, from the `managedFields` that a snapshot drops."""
+"""Read which labels and taints of a node only kubectl manages, from the `managedFields` that a snapshot drops."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ class _OwnedMetadata(Struct):
 
 class _OwnedFields(Struct):
     metadata: _OwnedMetadata = field(default_factory=_OwnedMetadata, name="f:metadata")
+    spec: dict[str, Any] = field(default={}, name="f:spec")
 
 
 class _Entry(Struct, rename="camel"):
@@ -35,7 +36,7 @@ class _Document(Struct):
 
 
 def with_kubectl_labels(node: Node, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> Node:
-    """Return a node with the keys of the labels that kubectl has added, and that no other manager owns too."""
+    """Return a node with a record of the labels and taints that only kubectl manages."""
     try:
         if isinstance(source, Mapping):
             document = msgspec.convert(source, _Document)
@@ -45,10 +46,15 @@ def with_kubectl_labels(node: Node, source: Mapping[str, Any] | msgspec.Raw | me
         return node
     by_kubectl: set[str] = set()
     by_others: set[str] = set()
+    taint_writers: set[bool] = set()
     for entry in document.metadata.managed_fields:
         keys = {name.removeprefix("f:") for name in entry.fields_v1.metadata.labels}
         # What has set the hostname has created the Node, and so stands for the kubelet, as in a simulated cluster.
         is_by_hand = entry.manager.partition("-")[0] in ("kubectl", "kubectl.exe") and HOSTNAME not in keys
         (by_kubectl if is_by_hand else by_others).update(keys)
+        if "f:taints" in entry.fields_v1.spec:
+            taint_writers.add(is_by_hand)
+    if taint_writers == {True} and node.spec.taints:
+        node = replace(node, kschedctl_kubectl_taints=True)
     own_keys = (by_kubectl - by_others).intersection(node.metadata.labels)
     return replace(node, kschedctl_kubectl_labels=tuple(sorted(own_keys))) if own_keys else node

@@ -12,9 +12,6 @@ from msgspec.structs import replace
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 
-_START_SECONDS: Final = 120
-"""The start time stands for a pod that was ready so soon, which keeps most rows of a snapshot short."""
-
 
 class _Condition(Struct, rename="camel", gc=False):
     type: str = ""
@@ -34,7 +31,7 @@ _decode: Final = msgspec.json.Decoder(_Document).decode
 
 
 def with_ready_time(pod: Pod, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> Pod:
-    """Return a ReplicaSet's pod with the time at which it became ready again, or after a slow start."""
+    """Return a ReplicaSet's pod with the time at which it last became ready."""
     owner = pod.metadata.controller
     if owner is None or owner.kind != "ReplicaSet" or not (pod.status.start_time and pod.status.conditions):
         return pod
@@ -45,6 +42,6 @@ def with_ready_time(pod: Pod, source: Mapping[str, Any] | msgspec.Raw | memoryvi
     ready = (each for each in document.status.conditions if each.type == "Ready" and each.status == "True")
     ready_time = next((each.last_transition_time for each in ready), None)
     ready_at, started_at = epoch_seconds(ready_time), epoch_seconds(pod.status.start_time)
-    if ready_at is None or started_at is None or ready_at - started_at <= _START_SECONDS:
+    if ready_at is None or started_at is None or ready_at <= started_at:
         return pod
     return replace(pod, status=replace(pod.status, kschedctl_ready_time=ready_time))

@@ -38,6 +38,7 @@ from kschedctl.objects.references import required_references, stored_form
 from kschedctl.sources.parsing.line_map import FieldPath, path_text
 from kschedctl.sources.parsing.untyped_data import mapping_at, overlay
 from kschedctl.sources.recorded.cluster_autoscaler import with_autoscaler_command
+from kschedctl.sources.recorded.controller_settings import with_controller_flags
 
 _REFERRING_FIELDS: Final = frozenset(
     ("envFrom", "valueFrom", "configMapKeyRef", "secretKeyRef", "configMap", "secret", "projected")
@@ -106,6 +107,8 @@ def with_summaries(old: TopLevel, new: TopLevel, patched: PartialDocument) -> To
         new = with_autoscaler_command(replace(new, kschedctl_autoscaler=None), patched.new)
     elif any("env" in path for path in patched.whole_paths):
         new = with_autoscaler_command(new, patched.new)
+    if isinstance(new, Deployment | StatefulSet) and any(map(_is_command, patched.whole_paths)):
+        new = with_controller_flags(replace(new, kschedctl_flags=None), patched.new)
     if isinstance(pod_spec_of(old), ManifestPodSpec):
         return with_dry_run_of(old, with_manifest(new, patched.new))
     if not (isinstance(old, WORKLOAD_TYPES) and isinstance(new, WORKLOAD_TYPES)):

@@ -15,6 +15,7 @@ from kschedctl.objects.apps import DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.products.config_map_settings import SYNC_TIMEOUT
+from kschedctl.products.controller_flags import SYNC_TIMEOUT_FLAG
 from kschedctl.products.deploy_tools import ARGO_CD, Phase
 from kschedctl.simulation.state.timing import HelmWait
 from kschedctl.simulation.store import Store
@@ -25,14 +26,15 @@ def sync_waits(
     release: ManifestSet, cluster: Store, exported: ExportedObjects
 ) -> Iterator[tuple[WorkloadKey, HelmWait]]:
     """Yield the hooks, and the workloads before a later wave or a PostSync hook."""
-    if not (seconds := _timeout(release, exported)):
+    setting, seconds = _timeout(release, cluster, exported)
+    if not seconds:
         return
     objects = (*release.objects, *map(record_of, release.skipped_objects))
     for name, members in group_pairs((_application_of(obj, cluster), obj) for obj in objects).items():
         if not name:
             continue
         application = WorkloadKey("Application", "", name)
-        wait = HelmWait(seconds, resource=application, setting=SYNC_TIMEOUT.key, checks_again=True)
+        wait = HelmWait(seconds, resource=application, setting=setting, checks_again=True)
         last_wave = max((weight_of(obj, ARGO_CD) for obj in members if not is_hook(obj)), default=0)
         has_final_hook = any(hook_events(obj, ARGO_CD)[1] & {"PostSync", "post-upgrade"} for obj in members)
         for obj in members:
@@ -59,8 +61,11 @@ def _application_of(obj: TopLevel, cluster: Store) -> str:
     return argo_application_of(obj) or argo_application_of(cluster.find(type(obj), obj.name, obj.namespace))
 
 
-def _timeout(release: ManifestSet, exported: ExportedObjects) -> int:
-    """Return 0, which is also the default, if there is none."""
+def _timeout(release: ManifestSet, cluster: Store, exported: ExportedObjects) -> tuple[str, int]:
+    """Return the setting that decides, and its seconds. They are 0, which is also the default, if there is none."""
     documents = release.raw_input.documents if release.raw_input else ()
-    text = exported.setting(SYNC_TIMEOUT, (document.data for document in documents))
-    return int(text) if text.isdecimal() and len(text) < 10 else 0
+    workloads = (*cluster.all(StatefulSet), *cluster.all(Deployment), *release.objects)
+    flag = SYNC_TIMEOUT_FLAG.value_in({(type(obj), obj.full_name): obj for obj in workloads}.values())
+    text = flag or exported.setting(SYNC_TIMEOUT, (document.data for document in documents))
+    seconds = int(text) if text.isdecimal() and len(text) < 10 else 0
+    return f"--{SYNC_TIMEOUT_FLAG.name}" if flag else SYNC_TIMEOUT.key, seconds

@@ -218,3 +218,44 @@ def test_waves_share_the_sync_timeout(second, timeout, expected):
 )
 def test_sync_timeout_is_read_from_an_export(live, applied, expected):
     assert outcome([*applied, soaking("web", 0), LAST_WAVE], [*SOAKED, timeout_of(live)])[0] == expected
+
+
+VARIABLE = "ARGOCD_APPLICATION_CONTROLLER_SYNC_TIMEOUT"
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ({"args": ["--sync-timeout", "120"]}, "unknown"),
+        ({"env": [{"name": VARIABLE, "value": "120"}]}, "unknown"),
+        ({"args": ["--sync-timeout=300"], "env": [{"name": VARIABLE, "value": "120"}]}, "yes"),
+        ({}, "yes"),
+    ],
+)
+def test_sync_timeout_is_read_from_the_controller(settings, expected):
+    spec = m.pod_spec(1, image="quay.io/argoproj/argocd:v3.1.0")
+    spec["containers"][0] |= {"name": "argocd-application-controller", **settings}
+    controller = running(m.stateful_set("controller", 1, spec), "a1")
+
+    assert outcome([soaking("web", 0), LAST_WAVE], [*SOAKED, *controller])[0] == expected
+
+
+def live_application(**policy):
+    return m.manifest("argoproj.io/v1alpha1", "Application", "shop", "argocd", spec={"syncPolicy": policy})
+
+
+@pytest.mark.parametrize(("prunes", "expected"), [(True, PASSES), (False, ("unknown", {"not-pruned"}))])
+def test_application_in_an_export_may_not_prune(prunes, expected):
+    old, new = (of_application(service(name, 3000), "shop") for name in ("old", "new"))
+    new = annotated(new, {f"{ARGO}sync-wave": "1"})
+    live = [*running(old, "a1"), live_application(automated={"prune": prunes})]
+
+    assert outcome([new], live, "--base base.json", base=[old]) == expected
+
+
+@pytest.mark.parametrize(("option", "expected"), [("ServerSideApply=true", "no"), ("Replace=true", "yes")])
+def test_application_in_an_export_chooses_the_kind_of_apply(option, expected):
+    web = of_application(service("web", 100), "shop")
+    web["spec"]["template"]["spec"]["containers"][0]["env"] = [{"name": "MODE", "value": "a"}] * 2
+
+    assert outcome([web], [live_application(syncOptions=[option])])[0] == expected

@@ -142,3 +142,27 @@ def test_selective_sync_skips_an_unchanged_paused_deployment(options, expected):
     paused["spec"]["paused"] = True
 
     assert gate([shop(*options), paused, web()], [shop(*options), paused, web(2)])[0] == expected
+
+
+def issuer(server, **status):
+    resource = in_wave(m.manifest("cert-manager.io/v1", "Issuer", "acme", m.NAMESPACE, spec={"server": server}), 0)
+    return resource | ({"status": {"conditions": [{"type": "Ready", **status}]}} if status else {})
+
+
+@pytest.mark.parametrize(
+    ("is_ready", "server", "wave", "expected"),
+    [("False", "a", 1, MAY_BE_HELD), ("True", "a", 1, PASSES), ("False", "b", 1, PASSES), ("False", "a", 0, PASSES)],
+    ids=["failing", "healthy", "repaired", "same wave"],
+)
+def test_failing_resource_in_an_export_may_hold_back_later_waves(is_ready, server, wave, expected):
+    live = [*running(web(1, wave), NODE), issuer("a", status=is_ready)]
+
+    assert gate([shop(), issuer("a"), web(1, wave)], [shop(), issuer(server), web(2, wave)], live) == expected
+
+
+@pytest.mark.parametrize(("data", "expected"), [(SCRIPT, MAY_BE_HELD), ({"url": "a"}, PASSES)])
+def test_health_script_is_read_from_an_export(data, expected):
+    base, head = ([child("shop", 0), indexer(), child("other", 1, f"v{tag}"), web(tag, 0, "other")] for tag in (1, 2))
+    live = [*running(indexer(), ""), *running(web(1, 0, "other"), NODE)]
+
+    assert gate(base, head, [*live, m.manifest("v1", "ConfigMap", "argocd-cm", "argocd", data=data)]) == expected

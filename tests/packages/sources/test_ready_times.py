@@ -21,11 +21,13 @@ def timed(pod, started, ready):
 
 @pytest.mark.parametrize("is_snapshot", [False, True])
 @pytest.mark.parametrize(
-    ("ready", "expected"), [(10, "no"), (599, "yes")], ids=["ready again", "ready since its start"]
+    ("older_ages", "younger_age", "expected"),
+    [((600, 10), 100, "no"), ((600, 599), 100, "yes"), ((3, 1), 2, "no")],
+    ids=["ready again", "ready since its start", "ready after two minutes"],
 )
-def test_scale_down_frees_the_node_of_the_pod_that_became_ready_last(is_snapshot, ready, expected):
+def test_scale_down_frees_the_node_of_the_pod_that_became_ready_last(is_snapshot, older_ages, younger_age, expected):
     *owners, older, younger = deployment("engine", ["a1", "b1"], 3000)
-    pods = [timed(older, 600, ready), timed(younger, 100, 100)]
+    pods = [timed(older, *older_ages), timed(younger, younger_age, younger_age)]
     cluster = write_list("export.json", [*NODES, m.pdb("none", minAvailable=1), *owners, *pods])
     if is_snapshot:
         cli.run("snapshot", "convert", cluster, "-o", cluster := "snapshot.json")

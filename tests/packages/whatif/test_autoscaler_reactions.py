@@ -2,6 +2,7 @@
 
 import json
 import lzma
+from copy import deepcopy
 from pathlib import Path
 
 import pytest
@@ -240,3 +241,24 @@ def test_vpa_field_that_the_snapshot_did_not_store_evicts_nothing(release, verdi
     case.files["cluster"] = header | {"items": [*nodes(), *app("web", "a1", "b1", cpu=1000), stored, *INSTALLED]}
 
     assert case.report()["verdict"] == verdict
+
+
+@pytest.mark.parametrize(
+    ("flags", "node_names", "expected"),
+    [
+        (["--min-replicas=1"], ["a1"], 1),
+        ([], ["a1"], 0),
+        (["--eviction-tolerance", "1"], ["a1", "a2", "b1", "b2"], 4),
+        (["--eviction-tolerance", "0.1"], ["a1", "a2", "b1", "b2"], 1),
+    ],
+)
+def test_updater_follows_its_flags(flags, node_names, expected):
+    stored = vpa("web", "9", lowerBound={"cpu": "8"})
+    applied = patched(stored, spec={"updatePolicy": {"updateMode": "Recreate"}}, status=None)
+    updater, *others = deepcopy(INSTALLED)
+    updater["spec"]["template"]["spec"]["containers"][0]["args"] = flags
+    write_list("export.json", [*nodes(8000), *app("web", *node_names, cpu=1000), stored, updater, *others])
+    cli.run("snapshot", "convert", "export.json", "-o", "snapshot.json")
+    command = f"simulate -c snapshot.json -f {write_list('vpa.json', [applied])} --no-fixes -o json"
+
+    assert len(cli.run(*command.split(), exit_codes=cli.ANY_VERDICT).report["pods"]) == expected

@@ -160,7 +160,7 @@ def unhealthy_waves(settled: SettledCluster) -> Iterator[Finding]:
     manifests = manifests_of(settled)
     if not release.tool.has_waves or manifests.is_baseline:
         return
-    from kschedctl.whatif.held_waves import held_waves  # only Argo CD needs it
+    from kschedctl.whatif.held_waves import held_by_resources, held_waves  # only Argo CD needs it
 
     blockers = {controller.blocker.blocker for controller in release_controllers(settled) if controller.blocker}
     for wave in held_waves(release, manifests, settled.result):
@@ -177,6 +177,15 @@ def unhealthy_waves(settled: SettledCluster) -> Iterator[Finding]:
             place=manifests.locate_field(wave.workload),
             next_step=f"{advice}, or move it to the last sync wave",
             proposals=[_last_wave(release, wave.workload, advice)],
+        )
+    for wave, condition in held_by_resources(release, manifests, settled.result):
+        title = title_of(wave.workload)
+        yield WAVE_DEADLOCK.finding(
+            f"Argo CD may apply {titles_of(wave.held)} only after {title}, which has {condition}",
+            [wave.workload],
+            evidence=[f"If Argo CD has a health check for its kind, sync wave {wave.wave} waits for it."],
+            weight=Weight.UNKNOWN,
+            next_step=f"Repair {title} first, or move it to the last sync wave",
         )
 
 

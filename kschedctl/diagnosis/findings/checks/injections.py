@@ -1,4 +1,4 @@
-"""Check whether a container that a webhook adds to other pods would stop the new ones."""
+"""Check whether a container or a label that a webhook adds to other pods would stop the new ones."""
 
 from __future__ import annotations
 
@@ -15,22 +15,27 @@ from kschedctl.control_plane.scheduler.cache.mutation.pod_draft import container
 from kschedctl.control_plane.scheduler.cache.mutation.workload_sample import selecting_webhooks
 from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.control_plane.workloads.replica_sets import template_changed
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.diagnosis.findings.checks.mutations import MUTATION_UNKNOWN
 from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.diagnosis.findings.registry import runs_on
 from kschedctl.diagnosis.findings.subjects import ClusterInput, CreatedPods
-from kschedctl.diagnosis.findings.wording import title_of
+from kschedctl.diagnosis.findings.wording import listed, title_of
 from kschedctl.objects.digests.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.pods.pod_requests import CPU, MEMORY, pod_requests
 from kschedctl.objects.quantity import ZERO, parse_quantity
+from kschedctl.objects.selectors import Selector, lenient_selector
 from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
+from kschedctl.simulation.recorded.records import loaded_records
 from kschedctl.simulation.store import Store
 
 if TYPE_CHECKING:
     from kschedctl.control_plane.scheduler.cache.mutation.injected_containers import Injection
-    from kschedctl.objects.pod import Pod, PodTemplateSpec
+    from kschedctl.objects.constraints import PodAffinityTerm
+    from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
     from kschedctl.simulation.session import Session
 
 
@@ -63,6 +68,60 @@ def possible_injections(created: CreatedPods) -> Iterator[Finding]:
                         f"If it does so here, {obstacle}.",
                     ],
                 )
+
+
+@runs_on(CreatedPods)
+def injected_labels(created: CreatedPods) -> Iterator[Finding]:
+    """Name the new pods that a hard rule would select only by a label which a webhook gave to their predecessors."""
+    objects = created.session.cluster.objects
+    if not (created.pods and objects.all(MutatingWebhookConfiguration)):
+        return
+    loaded = loaded_records(created.session.autoscaling.loaded).store
+    for pod in {record.pod_class.index: record.pod for record in created.pods}.values():
+        workload = root_owner(pod, objects)
+        if not (added := _added_labels(loaded, workload, pod)):
+            continue
+        selectors = (*created.cluster.cached(_anti_affinities).get(pod.namespace, ()), *_hard_selectors(pod.spec))
+        for selector in selectors:
+            if selector.matches(added | dict(pod.labels)) and not selector.matches(pod.labels):
+                keys = listed(sorted(added.keys() & {each.key for each in selector.requirements}))
+                yield MUTATION_UNKNOWN.finding(
+                    f"a webhook may add the label {keys} to the pods of {title_of(workload)}",
+                    [workload],
+                    evidence=["Its running pods have it, and an anti-affinity or a spread constraint selects it."],
+                )
+                break
+
+
+def _added_labels(loaded: Store, key: WorkloadKey, pod: AdmittedPod) -> dict[str, str]:
+    """Return the labels that all running pods of a workload have, but neither their template nor the new pod."""
+    running = loaded.descendant_pods(key)
+    if not running or (owner := loaded.ownership.workload(loaded.ownership.owner_chain(running[0])[0])) is None:
+        return {}
+    known_keys = {*pod_template(owner).metadata.labels, *pod.labels}
+    labels = (item for item in running[0].metadata.labels.items() if item[0] not in known_keys)
+    return {name: value for name, value in labels if all(each.metadata.labels.get(name) == value for each in running)}
+
+
+def _anti_affinities(cluster: ClusterInput) -> dict[str, list[Selector]]:
+    specs = ((obj.namespace, obj.spec.template.spec) for obj in cluster.objects if isinstance(obj, ROLLOUT_KINDS))
+    pairs = (
+        (each, lenient_selector(term.label_selector))
+        for namespace, spec in specs
+        for term in _anti_affinity_terms(spec)
+        for each in term.namespaces or (namespace,)
+    )
+    return group_pairs(pairs)
+
+
+def _anti_affinity_terms(spec: PodSpec) -> tuple[PodAffinityTerm, ...]:
+    return spec.affinity.pod_anti_affinity.required if spec.affinity and spec.affinity.pod_anti_affinity else ()
+
+
+def _hard_selectors(spec: PodSpec) -> list[Selector]:
+    spreads = (each for each in spec.topology_spread_constraints if each.when_unsatisfiable == "DoNotSchedule")
+    selectors = [term.label_selector for term in _anti_affinity_terms(spec)]
+    return list(map(lenient_selector, (*selectors, *(each.label_selector for each in spreads))))
 
 
 def _injections(cluster: ClusterInput) -> list[Injection]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.workload import setting_of
@@ -44,7 +46,8 @@ NOT_PRUNED = register(
     "not-pruned",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "The change passes only if an object of the base revision is deleted, but `kubectl apply` leaves it in place.",
+    "The change passes only if an object of the base revision is deleted, but `kubectl apply` or an Application "
+    "may leave it.",
     "kubectl apply does not delete {}",
     "Unless your pipeline prunes, run kubectl delete for what the change removes",
     can_change="yes",
@@ -136,6 +139,16 @@ def doubt_about_pruning(keys: Sequence[WorkloadKey], problem: str) -> Finding:
         f"if {titles_of(keys)} {agreeing(keys, 'stays', 'stay')}, {problem}",
         keys,
         evidence=[f"{pronoun} deployed with kubectl apply, and the input shows no tool that prunes."],
+    )
+
+
+def doubt_about_syncing(keys: Sequence[WorkloadKey], problem: str) -> Finding:
+    """Return the same doubt for objects of an Application that does not prune by itself."""
+    return replace(NOT_PRUNED, summary="Argo CD may not delete {}").finding(
+        f"if {titles_of(keys)} {agreeing(keys, 'stays', 'stay')}, {problem}",
+        keys,
+        evidence=["The Application in the cluster does not have automated.prune."],
+        next_step="Sync the Application with pruning",
     )
 
 

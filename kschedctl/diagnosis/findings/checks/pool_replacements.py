@@ -22,6 +22,7 @@ from kschedctl.diagnosis.findings.checks.upgrades import (
     only_set_by_kubectl,
 )
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, blocker_if, unknown_if
+from kschedctl.diagnosis.findings.lost_taints import lost_taints
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import CheckedScenario, SettledCluster
 from kschedctl.diagnosis.findings.wording import listed, titles_of
@@ -105,6 +106,7 @@ def replaced_pools(settled: SettledCluster) -> Iterator[Finding]:
         yield from _blocked_evictions(move, check, is_plan=settled.known_replacement is not None)
         yield from unknown_scales(api_state, move.pods)
         yield from _lost_labels(move, settled)
+        yield from lost_taints(UPGRADE_LOSES_LABELS, api_state, move.removed, move.pods if move.added else ())
         yield from _lost_zones(move, api_state)
         yield from _new_architecture(move, api_state)
         yield from _moved_control_plane(move)

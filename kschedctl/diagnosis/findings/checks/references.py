@@ -42,7 +42,8 @@ CONFIG_MISSING = register(
     Weight.BLOCKER,
     "A ConfigMap or Secret that a new pod requires is in neither the cluster nor the release. A note if the input "
     "does not list that kind and no running pod uses it. Snapshots list no Secrets. Also, a required key is not in "
-    "the object's manifest, which is uncertain if the cluster may have that key.",
+    "the object's manifest, which is uncertain if the cluster may have that key. So is a ClusterTrustBundle or "
+    "GMSACredentialSpec that an export lacks.",
     "{} was not found",
     "Correct the name, or create the object before the pods. If a controller creates it, use --allow-caveat "
     "config-missing",

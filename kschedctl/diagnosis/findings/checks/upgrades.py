@@ -17,6 +17,7 @@ from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.diagnosis.findings.checks.drains import waiting_replicas
 from kschedctl.diagnosis.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, blocker_if
+from kschedctl.diagnosis.findings.lost_taints import lost_taints
 from kschedctl.diagnosis.findings.registry import register, runs_on
 from kschedctl.diagnosis.findings.subjects import UpgradedPools
 from kschedctl.diagnosis.findings.wording import agreeing, listed, split_words, title_of, titles_of
@@ -61,7 +62,8 @@ UPGRADE_LOSES_LABELS = register(
     "upgrade-loses-labels",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "Pods require a label that new nodes may lack, because it differs within the pool or only kubectl has set it.",
+    "Pods require a label that new nodes may lack, because it differs within the pool or only kubectl has set it. "
+    "Also, other pods may take their place, because only kubectl has set a taint.",
     "new nodes may lack a label that pods require",
     "Before the upgrade, set the label in the node pool's settings, with one pool for each value",
     excuse=Excuse.SHARED,
@@ -194,6 +196,15 @@ def labels_set_by_hand(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
         keys, workloads = _needed_labels(upgrade, pool, _kubectl_labels_of(upgrade, pool) - uneven_keys)
         if workloads:
             yield only_set_by_kubectl(f"the new nodes{f' of pool {pool.name}' * bool(pool.name)}", keys, workloads)
+
+
+@runs_on(UpgradedPools)
+def taints_set_by_hand(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
+    """Report the pods that keep their capacity only because the simulation copies such a taint."""
+    upgrade = upgraded_pools.result
+    for pool in (pool for pool in upgrade.pools if not pool.strategy.in_place):
+        pods = (each.pod for each in upgrade.pods if each.task)
+        yield from lost_taints(UPGRADE_LOSES_LABELS, upgrade.api_state, pool.nodes, pods)
 
 
 def _kubectl_labels_of(upgrade: UpgradeSimulation, pool: UpgradePool) -> set[str]:

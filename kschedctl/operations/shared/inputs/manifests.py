@@ -69,6 +69,8 @@ def read_manifests(
         raise_all(list(repeated_key_errors(repeating, manifests, cluster.objects)))
     if cluster.omissions.supplied_fields:
         manifests = replace(manifests, objects=tuple(map(cluster.omissions.kept_in, manifests.objects)))
+    if paths and (live_bundles := cluster.exported.bundles()):
+        manifests = replace(manifests, live_bundles=live_bundles)
     manifests = _merged_into_cluster(manifests, cluster, paths, manifests if is_base else base)
     if paths and (cluster.question.patches or cluster.question.deletions or changes):
         from kschedctl.whatif.changes.object_changes import with_patches  # slow to import

@@ -7,6 +7,7 @@ from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import labeled, patched
+from tests.support.check_clusters import running
 from tests.support.input_files import write_list
 from tests.support.moving_clusters import deployment
 
@@ -123,3 +124,32 @@ def test_node_of_cluster_autoscaler_may_lack_a_label_in_which_the_group_differs(
     command = "gate --autoscale --node-groups groups.json --no-fixes"
 
     assert cli.ask_json(command, objects, release, groups=groups).report["verdict"] == expected
+
+
+DEDICATED = {"key": "dedicated", "effect": "NoSchedule"}
+
+
+def tainted(name, manager):
+    result = patched(node(name, BY_KUBELET), spec={"taints": [DEDICATED]})
+    result["metadata"]["managedFields"].append({"manager": manager, "fieldsV1": {"f:spec": {"f:taints": {}}}})
+    return result
+
+
+@pytest.mark.parametrize("command", [UPGRADE, "simulate --replace-pool main=larger:2"])
+@pytest.mark.parametrize(
+    ("managers", "rival_selector", "expected"),
+    [
+        (("kubectl-taint", "kubectl-taint"), {}, True),
+        (("kubelet", "kubelet"), {}, False),
+        (("kubectl-taint", "kubelet"), {}, False),
+        (("kubectl-taint", "kubectl-taint"), {POOL: "other"}, False),
+    ],
+    ids=["by hand", "by the pool", "a peer has it from the pool", "no other pod could come"],
+)
+def test_taint_that_was_set_by_hand_may_be_lost(command, managers, rival_selector, expected):
+    other = labeled(m.node("larger", cpu=8000), {"node.kubernetes.io/instance-type": "larger", POOL: "other"})
+    spec = m.pod_spec(500, nodeSelector={POOL: "main"}, tolerations=[DEDICATED | {"operator": "Exists"}])
+    rival = running(m.deployment("rival", 1, m.pod_spec(100, nodeSelector=rival_selector)), "larger")
+    objects = [*map(tainted, ("a1", "a2"), managers), other, *running(m.deployment("search", 1, spec), "a1"), *rival]
+
+    assert is_doubted(command, objects) == expected

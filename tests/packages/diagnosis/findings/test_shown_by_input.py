@@ -5,11 +5,12 @@ import json
 import pytest
 
 from tests.support import agent_clusters as a
-from tests.support import cli
+from tests.support import cli, kueue
 from tests.support import manifests as m
 from tests.support import usage as u
 from tests.support.autoscaled_nodes import AUTOSCALERS
-from tests.support.cases import Case
+from tests.support.cases import Case, annotated, labeled, patched
+from tests.support.check_clusters import running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -277,3 +278,65 @@ def test_edited_scaling_modifiers_may_add_replicas(target, maximum, expected):
     result = cli.ask_json("gate --no-fixes --base base.json", cluster, [scaler(target)], base=[scaler(10)])
 
     assert {each["code"]: each["weight"] for each in result.report["findings"]}.get("hpa-load-unknown") == expected
+
+
+def trusting(**source):
+    return web(volumes=[{"name": "ca", "projected": {"sources": [{"clusterTrustBundle": {"path": "ca", **source}}]}}])
+
+
+def as_account(name):
+    return web(securityContext={"windowsOptions": {"gmsaCredentialSpecName": name}})
+
+
+BUNDLE = m.manifest("certificates.k8s.io/v1beta1", "ClusterTrustBundle", "roots", spec={"signerName": "a.io/b"})
+ACCOUNT = m.manifest("windows.k8s.io/v1", "GMSACredentialSpec", "shop")
+
+
+@pytest.mark.parametrize(
+    ("exported", "healthy", "harmful"),
+    [
+        (BUNDLE, trusting(name="roots"), trusting(name="root")),
+        (BUNDLE, trusting(name="root", optional=True), trusting(signerName="a.io/c")),
+        (ACCOUNT, as_account("shop"), as_account("shpo")),
+    ],
+)
+def test_cluster_wide_credential_is_looked_up_in_an_export(exported, healthy, harmful):
+    cases = (([exported], healthy), ([exported], harmful), ([], harmful))
+
+    weights = [weight("config-missing", "simulate", [*NODES, *others], [each]) for others, each in cases]
+    assert weights == [None, "unknown", None]
+
+
+@pytest.mark.parametrize(("injected", "expected"), [({"mesh": "on"}, "unknown"), ({"team": "shop"}, None)])
+def test_injected_label_may_meet_an_anti_affinity(injected, expected):
+    term = {"labelSelector": {"matchLabels": {"mesh": "on"}}, "topologyKey": m.HOSTNAME}
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    *owners, pod = running(web(), "a1")
+    webhook = m.manifest("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration", "mesh", webhooks=[])
+    database = running(m.deployment("db", 1, m.pod_spec(100, affinity=affinity)), "b1")
+    cluster = [*NODES, *owners, labeled(pod, injected), *database, webhook]
+
+    assert weight("mutation-unknown", "simulate --scale shop/deploy/web=2", cluster) == expected
+
+
+@pytest.mark.parametrize(("owner", "expected"), [("a", None), ("b", "blocker")])
+def test_running_job_in_a_queue_keeps_its_template_annotations(owner, expected):
+    def with_annotations(job, **annotations):
+        return patched(job, spec={"template": {"metadata": {"annotations": annotations}}})
+
+    job, *others = kueue.running_job("train", ["a1"])
+    live = with_annotations(job, owner="a", **{"kueue.x-k8s.io/workload": "job-train-1a2b3"})
+    cluster = [*NODES, kueue.flavor(), kueue.cluster_queue(), kueue.local_queue(), live, *others]
+    manifest = with_annotations(kueue.job(suspend=False), owner=owner)
+
+    assert weight("apply-rejected", "simulate", cluster, [manifest]) == expected
+
+
+@pytest.mark.parametrize(("grace", "expected"), [(3600, "unknown"), (30, "yes")])
+def test_hook_waits_for_the_pods_that_kueue_preempts(grace, expected):
+    queue = kueue.cluster_queue(preemption={"withinClusterQueue": "LowerPriority"})
+    victim = kueue.running_job("train", ["a1"], 3000, terminationGracePeriodSeconds=grace)
+    cluster = [NODES[0], kueue.flavor(), queue, kueue.local_queue(), kueue.priority_class(), *victim]
+    hook = annotated(kueue.job("migrate", cpu=3000, priority="urgent"), {"helm.sh/hook": "pre-install"})
+
+    assert Case("simulate", cluster, [hook]).report()["verdict"] == expected

@@ -1,0 +1,55 @@
+"""The flags of controllers that a simulation follows. Each is a number or a duration, and so no credential."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from functools import partial
+from typing import Final
+
+from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.products.fact import ProductFact
+
+
+class ControllerFlag(ProductFact, frozen=True):
+    """One flag.
+
+    Attributes:
+        name: Its name, without dashes in front.
+        program: A pattern for a container's name and image, joined by a space.
+        variable: The environment variable that sets its default, if there is one.
+    """
+
+    name: str
+    program: str
+    variable: str = ""
+
+    def is_read_by(self, name: str, image: str) -> bool:
+        """Return whether a container runs its program."""
+        return re.search(self.program, f"{name} {image}") is not None
+
+    def value_in(self, workloads: Iterable[object]) -> str:
+        """Return its value in the first workload that sets it and is not scaled to 0, or an empty string."""
+        running = (
+            each for each in workloads if isinstance(each, Deployment | StatefulSet) and each.spec.replicas != 0
+        )
+        return next(filter(None, ((each.kschedctl_flags or {}).get(self.name) for each in running)), "")
+
+
+_updater_flag = partial(
+    ControllerFlag, program="vpa-updater", source="kubernetes/autoscaler: vertical-pod-autoscaler/pkg/updater/"
+)
+VPA_MIN_REPLICAS: Final = _updater_flag("min-replicas")
+VPA_EVICTION_TOLERANCE: Final = _updater_flag("eviction-tolerance")
+VPA_UPDATE_THRESHOLD: Final = _updater_flag("pod-update-threshold")
+VPA_LIFETIME: Final = _updater_flag("in-recommendation-bounds-eviction-lifetime-threshold")
+SYNC_TIMEOUT_FLAG: Final = ControllerFlag(
+    "sync-timeout",
+    "application-controller .*(argocd|gitops)",
+    "ARGOCD_APPLICATION_CONTROLLER_SYNC_TIMEOUT",
+    source="https://argo-cd.readthedocs.io/en/stable/operator-manual/server-commands/argocd-application-controller/",
+)
+CONTROLLER_FLAGS: Final = (
+    *(VPA_MIN_REPLICAS, VPA_EVICTION_TOLERANCE, VPA_UPDATE_THRESHOLD, VPA_LIFETIME),
+    SYNC_TIMEOUT_FLAG,
+)
