@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.diagnosis.causes.steps.kinds import Trait, step_label
+from kschedctl.objects.reporting.report_object import NamedObject
 from kschedctl.reports.answer_summary import UntestedReason
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.findings import finding_statement
@@ -119,6 +120,8 @@ def _for_cause(subject: ScreenSubject, answer: Answer, causes: Sequence[StatedCa
     cause = causes[0]
     overview = subject.overview
     fixes = fixes_for(cause, answer.shown_fixes)
+    if overview and overview.first_row:
+        fixes.sort(key=lambda fix: not _suits_row(fix, overview.first_row))
     leading_count = _count_before_advice(fixes, cause)
     other_workloads = {entry.workload for entry in answer.blocked if cause.entries} - cause.workloads
     steps = []
@@ -145,6 +148,12 @@ def _serves(fix: FixReport, cause: StatedCause) -> bool:
         return not workloads.isdisjoint(fix.helps)
     # If workloads with other causes remain too, nothing shows that the fix is for this one.
     return not (workloads and workloads < set(map(named_workload, fix.remaining)))
+
+
+def _suits_row(fix: FixReport, workloads: Sequence[NamedObject]) -> bool:
+    """Return whether a fix is about a row's workloads alone, or is one change that is enough for all rows."""
+    is_for_row = fix.proof != "one-pod" and set(fix.helps) == set(workloads)
+    return is_for_row or (fix.is_complete and len(fix.steps) <= 1)
 
 
 def _concerns_root(fix: FixReport, cause: StatedCause) -> bool:

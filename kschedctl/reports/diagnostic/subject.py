@@ -77,6 +77,7 @@ class OverviewForm(Struct, frozen=True, kw_only=True):
         listed: The blocked workloads that the table covers. Other causes and blockers are stated below the step.
         step_for: The workload whose cause the step removes, by one of the answer's fixes or the cause's own advice.
             It need not be among the answer's blocked ones. Without it, the subject's `steps` come first.
+        first_row: The workloads that share a row with that one, if a fix for just these is to lead.
         step_scope: What that step is tested for unless it makes the whole question pass, such as `pool data`.
         closer_look: The command for another row.
         total: A sentence with the total, if `result` is the cause of the first row instead.
@@ -85,6 +86,7 @@ class OverviewForm(Struct, frozen=True, kw_only=True):
     table: Table
     listed: Collection[NamedObject] = ()
     step_for: Blocked | None = None
+    first_row: Sequence[NamedObject] = ()
     step_scope: str = ""
     closer_look: CloserLook | None = None
     total: str = ""

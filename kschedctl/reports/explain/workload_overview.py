@@ -179,6 +179,7 @@ def overview_form(
         table=_table(rows),
         listed={workload for row in rows for workload in row.workloads},
         step_for=rows[0].members[0].entry,
+        first_row=rows[0].workloads,
         closer_look=_closer_look(rows, cluster, fixes),
     )
 
