@@ -57,6 +57,8 @@ def _refused_change(request: AdmissionRequest, document: Document, earlier: Earl
         step = f"If the base revision is deployed, undo that change or give the {kind} a new name"
         return _violation(problem, step, is_certain=False)
     if type_of(document) not in _DATA_TYPES:
+        if not any(other_update_problems(live, with_kept_fields(written, live, manifest))):
+            return None  # a CRD is large, and marking it takes time
         written = with_marked_capitals(written, manifest)  # a word that differs from the live one was replaced
     elif not _has_keys(live):  # an export may have been stripped of its data
         live = {**live, **{name: written[name] for name in _DATA_FIELDS}}

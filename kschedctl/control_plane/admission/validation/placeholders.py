@@ -35,7 +35,7 @@ def with_marked_capitals(value: Any, only_in: Any = ...) -> Any:
 
 def _part(data: Any, key: Any) -> Any:
     if isinstance(data, list):
-        data = dict(enumerate(data))
+        return data[key] if isinstance(key, int) and key < len(data) else None
     return data.get(key) if isinstance(data, dict) else data if data is ... else None
 
 
