@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain
+from math import isqrt
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -97,7 +98,8 @@ def _selects_marked_node(pod: Pod, name: str, store: ApiState) -> bool:
         return False
     spec = replace(pod.spec, node_name="", topology_spread_constraints=())
     nodes = store.original.nodes
-    if any(other.name != name and matches_node(spec, other) for other in chain(nodes, store.nodes)):
+    sample = nodes[:: isqrt(len(nodes))]  # the nodes of the pod's pool may be the last of thousands
+    if any(other.name != name and matches_node(spec, other) for other in chain(sample, nodes, store.nodes)):
         return False
     pool = pool_or_instance_type(node)
     peers = [other for other in nodes if pool and pool_or_instance_type(other) == pool]
