@@ -39,6 +39,8 @@ FEW_ORDERS: Final = 4
 MANY_ORDERS: Final = 96
 """A proposal passes all of these, so that it fails in about one order of a hundred."""
 _LOSSES_PER_ORDER: Final = 12
+_LOSSES_IN_BATCHES: Final = 32
+"""A loss that a shorter list misses costs a verification, and so more than all the others."""
 _PODS_PER_BATCH: Final = 400_000
 """Several losses are tried at once while their orders have no more pods than this in all."""
 _PODS_IN_ZONE_TRIALS: Final = 300_000
@@ -147,7 +149,7 @@ class RiskEstimator:
         packing = packing.without_pods(self._gives_way)
         batch_size = max(_PODS_PER_BATCH // max(packing.host.size, 1), 1)
         hosts = np.isin(np.arange(len(packing.model.names)), packing.host[:, rivals])
-        node_count = min(_LOSSES_PER_ORDER, hosts.sum())
+        node_count = min(_LOSSES_IN_BATCHES if batch_size > 1 else _LOSSES_PER_ORDER, hosts.sum())
         losses = self._likely_losses(packing, np.where(hosts, self._fragility(packing, rivals), -1), node_count)
         for unit, masks in group_pairs((unit, is_lost) for unit, is_lost, _ in losses).items():
             for start in range(0, len(masks), batch_size):

@@ -128,7 +128,8 @@ class PlanOrders:
         """
         if not (survival.nodes and self._zone_trials) or (moves := self._moves) is None:
             return None
-        for order in moves.orders:
+        for done_count, order in enumerate(moves.orders):
+            self._observer.progress("orders of events that survive a node loss", done_count, len(moves.orders))
             with moves.cluster_in(order) as moved:
                 if self.fatal_failure(replace(survival, zones=0), moved, order):
                     return order
@@ -139,6 +140,7 @@ class PlanOrders:
     def _moves(self) -> Moves | None:
         orders = self.all[len(self._with_rollouts) :]
         if orders and is_large_cluster(self._first.base_session):
+            self._observer.progress("drains in the other orders", 0, None)
             with suppress(UndecidedError):
                 return Moves(self._first, self._options, orders, shuffles_nodes=self._shuffles_nodes)
         return None
@@ -146,6 +148,7 @@ class PlanOrders:
     def _replay_zone_losses(self, moves: Moves) -> None:
         while self._zone_trials:
             zone, bindings = self._zone_trials.popitem()
+            self._observer.progress(f"loss of zone {zone} in the other orders", 0, None)
             for order, pending in moves.pending_after_zone_loss(zone, bindings).items():
                 self._pending_by_zone.setdefault(order, {})[zone] = pending
 
