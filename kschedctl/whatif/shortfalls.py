@@ -48,6 +48,7 @@ from kschedctl.simulation.recorded.records import (
     Record,
     Records,
     created_after,
+    loaded_records,
     was_rejected,
 )
 from kschedctl.simulation.session import Session
@@ -235,6 +236,18 @@ def _controller_shortfalls(
     elif count := missing_count(records, controller):
         shortfall = _missing_pods(records, session, controller, stuck_pods)
         yield from [replace(shortfall, count=count)] if shortfall else ()
+    elif (count := _lost_count(records, session, controller)) and (
+        refused := model_refusal(records, session, controller)
+    ):
+        yield Shortfall(root_key(records, controller), refused, count)
+
+
+def _lost_count(records: Records, session: Session, controller: Workload) -> int:
+    """Return how many pods the user's changes have taken from a controller. Its status still counts them."""
+    if isinstance(controller, Job) or (count := len(records.store.pods_of(controller))) >= desired_count(controller):
+        return 0
+    count_in_input = len(loaded_records(session.autoscaling.loaded).store.pods_of(controller))
+    return max(min(count_in_input, desired_count(controller)) - count, 0)
 
 
 def _missing_pods(records: Records, session: Session, controller: Workload, stuck_pods: set[str]) -> Shortfall | None:

@@ -6,6 +6,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.recorded.records import Records
 from kschedctl.whatif.missing_pods import missing_count
 from kschedctl.whatif.shortfalls import find_shortfalls, refused_workloads
+from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.builders import session
@@ -272,3 +273,19 @@ def test_missing_count(objects, count):
 )
 def test_refused_workloads(name, workloads):
     assert [workload.name for workload in refused_workloads(*loaded(CASES[name][0]), lambda _: True)] == workloads
+
+
+@pytest.mark.usefixtures("in_tmp_path")
+@pytest.mark.parametrize("kind", ["DaemonSet", "StatefulSet", "ReplicaSet"])
+@pytest.mark.parametrize(("priority_class", "verdict"), [("absent", "no"), ("system-node-critical", "yes")])
+def test_status_of_the_input_hides_no_pod_that_a_change_loses(kind, priority_class, verdict):
+    is_agent = kind == "DaemonSet"
+    counts = {"desiredNumberScheduled": 1, "currentNumberScheduled": 1} if is_agent else {"replicas": 1}
+    owner = s.observed(m.workload(kind, "web", s.SPEC, **({} if is_agent else {"replicas": 1})), **counts)
+    operation = {"op": "add", "path": "/spec/template/spec/priorityClassName", "value": priority_class}
+    changes = [{"json-patch": {"object": f"shop/{kind}/web", "patch": [operation]}}]
+    changes += [{"delete": "shop/Pod/web-0"}] if kind == "ReplicaSet" else []
+    cluster = [*s.BASE, m.priority_class("high", 1), owner, s.pod("web-0", owner)]
+    listed = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes", "changes": changes}
+
+    assert cli.ask_json("explain --no-fixes --changes c.json", cluster, c=listed).report["verdict"] == verdict
