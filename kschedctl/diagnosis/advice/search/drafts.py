@@ -20,12 +20,12 @@ from kschedctl.diagnosis.advice.best_effort import candidate_errors
 from kschedctl.diagnosis.advice.definitions import change_target
 from kschedctl.diagnosis.advice.fix import FixReach
 from kschedctl.diagnosis.advice.harms import with_observed_harms
-from kschedctl.diagnosis.advice.question import NOT_ASKED, FailedSimulation, Failures, FixOutcome
+from kschedctl.diagnosis.advice.question import FailedSimulation, Failures, FixOutcome
 from kschedctl.diagnosis.advice.search.blame import blamed_fields
-from kschedctl.diagnosis.advice.search.proof import Draft, FixQuestion, Judge
+from kschedctl.diagnosis.advice.search.proof import Draft, FixQuestion, Judge, outcome_within_budget
 from kschedctl.diagnosis.advice.search.ranking import is_harmless
 from kschedctl.diagnosis.advice.search_budget import current_budget
-from kschedctl.diagnosis.advice.search_limits import OutOfBudgetError, SearchLimits
+from kschedctl.diagnosis.advice.search_limits import SearchLimits
 from kschedctl.diagnosis.advice.sources import table
 from kschedctl.diagnosis.advice.sources.cause_steps import refused_workloads
 from kschedctl.diagnosis.advice.sources.reserved_nodes import reserved_node_step
@@ -177,10 +177,7 @@ class DraftBuilder:
         return Draft(self.without_unneeded(steps, initial), reach)
 
     def _outcome(self, steps: Steps) -> FixOutcome:
-        try:
-            return self.trials.outcome(steps)
-        except OutOfBudgetError:
-            return NOT_ASKED
+        return outcome_within_budget(self.trials.ask, changes_of(steps))
 
     def _partial(
         self, steps: Steps, initial: Sequence[FailedSimulation], last: Sequence[FailedSimulation]

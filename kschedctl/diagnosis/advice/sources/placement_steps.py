@@ -7,15 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.control_plane.workloads import Workload, replica_count, workload_key
-from kschedctl.diagnosis.causes.pods.replicas_together import spread_candidates
-from kschedctl.diagnosis.causes.steps.edits import Reference
+from kschedctl.control_plane.workloads import replica_count
+from kschedctl.diagnosis.causes.pods.replicas_together import placement_step, spread_candidates
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.diagnosis.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
-from kschedctl.objects.patches.json_patch import Operation, add_op, add_with_parents, to_document
+from kschedctl.objects.patches.json_patch import add_op, add_with_parents, to_document
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.placement_wording import single_label
 from kschedctl.whatif.scenarios.values import Expectations, SpreadExpectation
@@ -45,23 +43,16 @@ def _selector_steps(workload: Deployment | StatefulSet | DaemonSet, expected_nod
     if (workload.spec.template.spec.node_selector or {}).get(key) != value:
         operation = add_with_parents(to_document(workload), value, "spec", "template", "spec", "nodeSelector", key)
         consequence = "Its pods then stay pending if those nodes are full."
-        yield _patch_step(FixKind.SETTING, f"Set the nodeSelector {key}={value}", workload, operation, consequence)
+        yield placement_step(
+            workload, f"Set the nodeSelector {key}={value}", [operation], FixKind.SETTING, consequence
+        )
 
 
 def _spread_steps(workload: Deployment | StatefulSet, expectation: SpreadExpectation) -> Iterator[ChangeStep]:
     """Yield a scale-up if there are fewer replicas than expected domains, and otherwise stricter spreading rules."""
     needed = expectation.min_domains or 0
     if (replica_count(workload) or 0) < needed:
-        yield _patch_step(FixKind.SCALE_UP, f"Set replicas to {needed}", workload, add_op(needed, "spec", "replicas"))
+        operation = add_op(needed, "spec", "replicas")
+        yield placement_step(workload, f"Set replicas to {needed}", [operation], FixKind.SCALE_UP)
     else:
         yield from spread_candidates(workload, expectation.topology_key)
-
-
-def _patch_step(
-    kind: FixKind, text: str, workload: Workload, operation: Operation, consequence: str = ""
-) -> ChangeStep:
-    key = workload_key(workload)
-    patch = JsonPatch(Reference(*key).path, (operation,))
-    return ChangeStep(
-        kind, text, changes=(patch,), consequence=consequence, workloads=frozenset([key]), places=(str(key),)
-    )

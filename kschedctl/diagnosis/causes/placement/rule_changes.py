@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from msgspec import to_builtins
-from msgspec.structs import replace
 
 from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL
 from kschedctl.diagnosis.causes.placement.uneven import UnevenCause
-from kschedctl.diagnosis.causes.pods.replicas_together import spread_candidates, spreading_step
+from kschedctl.diagnosis.causes.pods.replicas_together import placement_step, spread_candidates
 from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.patches.json_patch import add_op
@@ -43,4 +42,4 @@ def _set_field(
 ) -> ChangeStep:
     """Return the step that sets one field of a spread constraint or anti-affinity term in the pod template."""
     operation = add_op(value, "spec", "template", "spec", *rule.path, field)
-    return replace(spreading_step(workload, instruction, [operation]), consequence="That restarts the pods.")
+    return placement_step(workload, instruction, [operation], note="That restarts the pods.")

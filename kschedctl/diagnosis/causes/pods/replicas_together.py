@@ -16,6 +16,7 @@ from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_
 from kschedctl.control_plane.workloads import Ownership, workload_key
 from kschedctl.control_plane.workloads.deployment import is_rolling_update
 from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL
+from kschedctl.control_plane.workloads.workload import Workload
 from kschedctl.diagnosis.causes.base import BlockedWorkload, Remark
 from kschedctl.diagnosis.causes.stages.controllers import ReplicasTogether
 from kschedctl.diagnosis.causes.steps.edits import Reference
@@ -77,7 +78,7 @@ def spread_candidates(workload: Deployment | StatefulSet, topology_key: str) -> 
         }
         fields_text = _fields_text({**_STRICT_FIELDS, **revision_keys})
         text = f"Add a topology spread constraint on {topology_key} with {fields_text}"
-        yield spreading_step(workload, text, [add_with_parents(document, new_constraint, *_CONSTRAINTS_PATH, "-")])
+        yield placement_step(workload, text, [add_with_parents(document, new_constraint, *_CONSTRAINTS_PATH, "-")])
         return
     constraint = document["spec"]["template"]["spec"]["topologySpreadConstraints"][index]
     label_keys = constraint.get("matchLabelKeys", [])
@@ -104,17 +105,19 @@ def _edit_step(
 ) -> ChangeStep:
     """Return the step that sets `fields` in the workload's existing spread constraint at `index`."""
     operations = [add_op(value, *_CONSTRAINTS_PATH, index, name) for name, value in fields.items()]
-    return spreading_step(workload, f"Set {_fields_text(fields)} for the spread over {topology_key}", operations)
+    return placement_step(workload, f"Set {_fields_text(fields)} for the spread over {topology_key}", operations)
 
 
 def _fields_text(fields: dict[str, object]) -> str:
     return format_names([f"{name}: {value_text(value)}" for name, value in fields.items()], len(fields))
 
 
-def spreading_step(workload: Deployment | StatefulSet, text: str, operations: Sequence[Operation]) -> ChangeStep:
-    """Return the step that patches the rules by which a workload is spread."""
+def placement_step(
+    workload: Workload, text: str, operations: Sequence[Operation], kind: FixKind = FixKind.SPREAD_ADD, note: str = ""
+) -> ChangeStep:
+    """Return the step that patches what decides where a workload's pods run. `note` is its consequence."""
     key = workload_key(workload)
     patch = JsonPatch(Reference(*key).path, tuple(operations))
     return ChangeStep(
-        FixKind.SPREAD_ADD, text, changes=(patch,), subject=str(key), workloads=frozenset([key]), places=(str(key),)
+        kind, text, (patch,), subject=str(key), consequence=note, workloads=frozenset([key]), places=(str(key),)
     )

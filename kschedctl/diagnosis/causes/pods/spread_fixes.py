@@ -60,9 +60,8 @@ def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateStep
 
 def _constraint_rejects_any(constraint_counts: HardConstraintCounts, context: FixContext, node_rows: Ints) -> bool:
     """Return whether any node at `node_rows` lacks the topology key, or would exceed maxSkew with the pod."""
-    domain_codes = constraint_counts.constraint.column.codes[node_rows]
-    skew = constraint_counts.skew(context.rows, None)[node_rows]
-    return bool(((domain_codes < 0) | (skew > constraint_counts.constraint.max_skew)).any())
+    lacks_key = constraint_counts.constraint.column.codes < 0
+    return bool((lacks_key | constraint_counts.is_skewed(context.rows, None))[node_rows].any())
 
 
 def _relax_constraint(
