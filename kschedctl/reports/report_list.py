@@ -14,9 +14,10 @@ from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import SummaryField
 from kschedctl.reports.command_target import addressed, target_cluster
+from kschedctl.reports.explain.figures import is_from_manifest
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.masking import masked
-from kschedctl.reports.model import Blocked, BlockedList, Caveat, ClusterSummary, Verdict, VerdictName
+from kschedctl.reports.model import Blocked, BlockedList, Caveat, ClusterSummary, PodSummary, Verdict, VerdictName
 
 
 class ListSummary(ReportObject, frozen=True, kw_only=True):
@@ -53,6 +54,7 @@ class ReportList:
         self._outcomes = dict[bool, str | None]()
         self._cluster: ClusterSummary | None = None
         self._blocked = dict[NamedObject, Blocked]()
+        self._is_about_manifests = False
 
     def __iter__(self) -> Iterator[Any]:
         for index, report in enumerate(self._reports):
@@ -61,6 +63,8 @@ class ReportList:
                 continue
             if index == 0:  # All items are about one cluster.
                 self._cluster = target_cluster(report)
+                pod = getattr(report, "pod", None)
+                self._is_about_manifests = isinstance(pod, PodSummary) and is_from_manifest(pod)
             if self._cluster is not None:
                 report = addressed(report, self._cluster)
             if verdict := getattr(report, "verdict", None):
@@ -93,8 +97,14 @@ class ReportList:
             return replace(summary, fixes=joined_fixes(*self._own_fixes))
         from kschedctl.diagnosis.advice.search.proof import beside_other_failures  # only failures need it
 
+        # The other manifests would take the nodes that were counted for one alone.
+        counted = {key for fix in shared_fixes for key in fix.helps if self._is_about_manifests}
+        own = (
+            [fix for fix in fixes if "new-node" not in fix.kinds or counted.isdisjoint(fix.helps)]
+            for fixes in self._own_fixes
+        )
         # A fix for one item leaves the others as they are.
-        own = ([beside_other_failures(fix, fix.proof) for fix in fixes] for fixes in self._own_fixes)
+        own = ([beside_other_failures(fix, fix.proof) for fix in fixes] for fixes in own)
         # So does a shared one, if its simulation does not show that item's failure.
         shared = (
             fix if self._blocked.keys() <= set(fix.helps) else beside_other_failures(fix, fix.proof)

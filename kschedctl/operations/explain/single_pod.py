@@ -186,7 +186,7 @@ class PodSearch(Struct, frozen=True):
             return []
         from kschedctl.operations.explain.present.replicas import fixes_for_replicas  # one pod needs no simulation
 
-        return fixes_for_replicas([request])
+        return fixes_for_replicas(self.together if self.together and not request.is_from_cluster else [request])
 
 
 def _with_since(pod: DecidedPod) -> tuple[PodEvaluationRequest, Sequence[Caveat]]:

@@ -112,13 +112,15 @@ def preempt_requests(
             explanation = search.report(decided.explained)
             entries = explanation.blocked_workloads or decided.answer.blocked_workloads
             yield replace(decided.answer, fixes=explanation.fixes, blocked_workloads=entries)
-        elif limits is not None and (fixes := _fixes_for_replicas(decided)):
+        elif limits is not None and (fixes := _fixes_for_replicas(decided, requests, verdicts)):
             yield replace(decided.answer, fixes=fixes)
         else:
             yield decided.answer
 
 
-def _fixes_for_replicas(decided: _Decided) -> list[FixReport]:
+def _fixes_for_replicas(
+    decided: _Decided, requests: Sequence[PodEvaluationRequest], verdicts: Sequence[str]
+) -> list[FixReport]:
     """Search for fixes if the evaluated pod gets a node, and others stay pending."""
     if decided.joint is not None and decided.answer.verdict == "no":
         return decided.joint.fixes_for(decided.answer)
@@ -127,7 +129,8 @@ def _fixes_for_replicas(decided: _Decided) -> list[FixReport]:
         return []
     from kschedctl.operations.explain.present.replicas import fixes_for_replicas  # slow to import
 
-    return fixes_for_replicas([decided.request])
+    manifests = [request for request in requests if not request.is_from_cluster]
+    return fixes_for_replicas(manifests if verdicts.count("no") == 1 else [decided.request])
 
 
 def _together(decisions: Sequence[_Decided]) -> list[_Decided]:

@@ -310,3 +310,22 @@ def test_fix_of_one_manifest_is_tested_beside_the_others(in_tmp_path, command, c
 
     assert (fix["proof"], fix["removesCause"]) == (proof, True)
     assert again.passed == (proof == "passes")
+
+
+@pytest.mark.parametrize("command", ["explain", "preempt"])
+def test_nodes_for_the_replicas_of_one_manifest_also_hold_the_others(in_tmp_path, command):
+    release = [m.deployment("api", 1, m.pod_spec(3000)), m.deployment("web", 3, m.pod_spec(3000))]
+
+    fix = cli.ask_json(f"{command} --save-fix fix.yaml", [m.node("a1")], release).report["fixes"][0]
+
+    assert fix["proof"] == "passes"
+    assert cli.ask_json(f"{command} --changes fix.yaml --no-fixes", [m.node("a1")], release).passed
+
+
+def test_list_omits_the_nodes_that_were_counted_for_one_failing_manifest(in_tmp_path):
+    release = [m.deployment(name, 2, m.pod_spec(3000)) for name in ("api", "web")]
+
+    report = cli.ask_json("explain", [m.node("a1")], release).report
+
+    assert [len(fix["helps"]) for fix in report["fixes"] if "new-node" in fix["kinds"]] == [2]
+    assert all(item["fixes"] for item in report["items"])
