@@ -27,11 +27,10 @@ from kschedctl.objects.core import LimitRange
 from kschedctl.objects.patches.json_patch import (
     add_op,
     add_with_parents,
-    apply_patch,
+    fitted_patch,
     pointer,
     pointer_tokens,
     remove_op,
-    split_pointer,
     to_document,
     value_at,
 )
@@ -106,15 +105,14 @@ def _explicit_limits_step(trials: Trials, key: WorkloadKey, written: PodSpec, de
         for name, request in parse_quantities(own.resources.requests).items():
             if name not in own.resources.limits and request > limits.get(name, request):
                 path: Tokens = (*template_path(key.kind), "spec", field, index, "resources", "limits", name)
-                operations.append(add_with_parents(document, str(request), *path))
-                document = apply_patch(document, operations[-1:])
+                operations.append(add_op(str(request), *path))
                 texts.append(f"resources.limits.{name} of container {own.name} to {request}")
     if not operations:
         return None
     return ChangeStep(
         FixKind.SETTING,
         f"Set {' and '.join(texts)}",
-        changes=tuple(patch_changes(Reference(*key), operations, question.definitions)),
+        changes=tuple(patch_changes(Reference(*key), fitted_patch(document, operations), question.definitions)),
         consequence="Choose a higher limit if the container uses more than it requests.",
         workloads=frozenset([key]),
         places=(str(key),),
@@ -138,7 +136,7 @@ def _raise_amount_step(trials: Trials, key: WorkloadKey, violation: BrokenBound,
     Return None if the ratio is broken because no limit is set.
     """
     question = trials.question
-    *parents, section, resource = split_pointer(violation.field.path)
+    *parents, section, resource = pointer_tokens(violation.field.path)
     if _bound_kind(violation) == "min":
         minimum = _current_bound(violation)
     else:  # The request must be at least the limit divided by the ratio.
@@ -146,11 +144,10 @@ def _raise_amount_step(trials: Trials, key: WorkloadKey, violation: BrokenBound,
         limit = value_at(to_document(Pod(spec=spec)), pointer(*parents, "limits", resource))
         if limit is None:
             return None
-        units = to_resource_units(resource, parse_quantity(limit)) * 1000 / max_ratio.milli_value()
+        units = to_resource_units(str(resource), parse_quantity(limit)) * 1000 / max_ratio.milli_value()
         minimum = f"{ceil(units)}m" if resource == "cpu" else f"{ceil(units / 2**20)}Mi"
         section = "requests"
-    tokens = (*parents, section, resource)
-    path = (*template_path(key.kind), *(int(token) if token.isdecimal() else token for token in tokens))
+    path = (*template_path(key.kind), *parents, section, resource)
     operation = add_with_parents(question.what_changed.document(key), minimum, *path)
     return ChangeStep(
         FixKind.REQUEST,

@@ -28,7 +28,7 @@ from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import PodPatch
 from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk, risk_of_reduction
 from kschedctl.objects.containers import Container, ResourceRequirements
-from kschedctl.objects.patches.json_patch import Operation, add_with_parents, apply_patch
+from kschedctl.objects.patches.json_patch import Operation, add_op, fitted_patch
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pods.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, parse_quantity
@@ -171,7 +171,7 @@ def _patch_towards(
     for json_field, container, _ in _changed_containers(spec, new_spec):
         if _container_index(document, json_field, container.name) is None:
             return ()  # A webhook injects this container, so the user cannot edit it in the manifest.
-    operations = tuple(_resource_patch_operations(spec, new_spec, document, resource_name))
+    operations = tuple(fitted_patch(document, _resource_patch_operations(spec, new_spec, document, resource_name)))
     return () if any(operation["value"] == "0" for operation in operations) else operations
 
 
@@ -337,17 +337,11 @@ def _resource_patch_operations(
 ) -> Iterator[Operation]:
     """Yield the patch operations for one resource's changed requests and limits."""
     if old_spec.resources != new_spec.resources and new_spec.resources is not None:
-        yield add_with_parents(
-            document, new_spec.resources.requests[resource_name], "spec", "resources", "requests", resource_name
-        )
+        yield add_op(new_spec.resources.requests[resource_name], "spec", "resources", "requests", resource_name)
     for json_field, old_container, new_container in _changed_containers(old_spec, new_spec):
         index = _container_index(document, json_field, old_container.name)
         assert index is not None
         for resources_field in ("requests", "limits"):
             amount = getattr(new_container.resources, resources_field).get(resource_name)
             if amount != getattr(old_container.resources, resources_field).get(resource_name):
-                path = ("spec", json_field, index, "resources", resources_field, resource_name)
-                operation = add_with_parents(document, amount, *path)
-                # The next operation must see the parent fields that this one creates, or it would overwrite them.
-                document = apply_patch(document, [operation])
-                yield operation
+                yield add_op(amount, "spec", json_field, index, "resources", resources_field, resource_name)
