@@ -122,14 +122,14 @@ class _SavingsPlanner:
             self._observer.progress("pools compared with other node types", number, len(pools))
             if reason := self._why_not_movable(pool, nodes) or self._move(pool):
                 self._why_same_type[pool] = reason
-        keeps_today = not (self._survival.is_required or self._question.bare_minimum)
+        wants_spare_node = self._survival.nodes or not (self._survival.zones or self._question.bare_minimum)
         return savings_report(
             self._moves,
             self._removals(),
             self._why_same_type,
             bill,
             changes=self._input.change_texts,
-            failing_pools=sorted(overfull_pools(self._input_losses)) if keeps_today else [],
+            failing_pools=sorted(overfull_pools(self._input_losses)) if wants_spare_node else [],
             is_resized=self._is_resized,
         )
 

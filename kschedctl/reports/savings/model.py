@@ -67,7 +67,7 @@ class Savings(DiagnosedReport, frozen=True, kw_only=True):
     bill: Annotated[Bill, doc("The cost of all nodes today and after all steps.")]
     pools: Annotated[list[PoolAtLimit], doc("Why each pool saves nothing more.")]
     failing_pools: Annotated[
-        list[str], doc("The pools that have no spare node today. Empty with --survive, which does not compare that.")
+        list[str], doc("The pools that have no spare node today. Empty if --survive asks for no node loss.")
     ] = []
     failed_plan: Annotated[
         Consolidation | None, doc("The search for removals, if there is no step because pods fail with all nodes.")

@@ -101,3 +101,13 @@ def test_incomplete_questions_are_refused(options, shapes):
     result = cli.run(*case.arguments, exit_codes=(2,))
 
     assert (result.stdout, result.stderr.startswith("error: ")) == ("", True)
+
+
+@pytest.mark.parametrize("survive", ["", "--survive nodes=1"])
+@pytest.mark.parametrize(("replicas", "failing"), [(11, ["green"]), (3, [])])
+def test_pool_without_a_spare_node_is_named_beside_a_saving(survive, replicas, failing):
+    objects = [*BLUE, *GREEN, *spread("web", 8, BLUE, only="blue"), *spread("db", replicas, GREEN, only="green")]
+
+    report = budget(f"{ALL} {survive}", objects, own_type("blue", 0.5), own_type("green", 0.2)).report()
+
+    assert (steps(report)[0], report["failingPools"]) == (("replace-pool", "blue", 3, 3), failing)
