@@ -117,7 +117,7 @@ def _chained_plans(
     observer: Observer,
 ) -> Iterator[NodePlan]:
     observer.progress("purchases planned", 0, len(periods))
-    found = find_plan(prepared, question, type_file, observer, assumes_drains=True)
+    found = find_plan(prepared, question, type_file, observer, precedes_growth=True)
     yield found.report
     unlimited = replace(prepared, cluster=with_raised_quotas(prepared.cluster))
     bought: list[AddNode] = []

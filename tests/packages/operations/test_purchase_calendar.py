@@ -136,3 +136,17 @@ def test_conflicting_options_are_refused(options):
     result = cli.run(*case.arguments, exit_codes=(2,))
 
     assert (result.stdout, result.stderr.startswith("error: ")) == ("", True)
+
+
+@pytest.mark.parametrize("survive", ["", "--survive nodes=1"])
+@pytest.mark.parametrize(
+    ("rules", "more_nodes"), [({"nodeSelector": {"pool": "typo"}}, 0), ({}, 1)], ids=["beyond help", "lacks a node"]
+)
+def test_pending_pod_counts_today_only_if_a_node_helps_it(survive, rules, more_nodes):
+    command = f"--rate 26% --months 3 --orders 1 {survive}"
+    alone = budget(command, CLUSTER, SHAPE).report()
+
+    report = budget(command, [*CLUSTER, m.pod("waiting", m.pod_spec(1000, **rules))], SHAPE).report()
+
+    assert report["verdict"] == alone["verdict"]
+    assert (len(counts(report)), counts(report)[0]) == (2, counts(alone)[0] + more_nodes)
