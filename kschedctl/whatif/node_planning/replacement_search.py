@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
-from math import inf
+from math import ceil, inf
 from typing import Final
 
 from msgspec import Struct
@@ -260,13 +260,18 @@ class ReplacementSearch:
         search = self._search_near(pool_type, proposed.count)
         count = search.raised(proposed.count, MANY_ORDERS) or proposed.count
         risk = search.limit(count, MANY_ORDERS)
-        if risk and (spare := min(spare_count(count), self.options.max_count(pool_type) - count)):
-            return replace(self._from_model(pool_type, count + spare, risk), is_by_requests=False)
+        if risk and spare_count(count) and (larger := self._next_count(pool_type, count)) > count:
+            return replace(self._from_model(pool_type, larger, risk), is_by_requests=False)
         if count > proposed.count:
             return self._from_model(pool_type, count, risk)
         if risk and risk.needs_bad_luck:
             return replace(self._from_model(pool_type, count, risk), is_by_requests=False)
         return self._estimate(pool_type, count)
+
+    def _next_count(self, pool_type: PoolType, count: int) -> int:
+        """Add a step. A large pool gets even zones, or the orders would differ in their nodes, and share no arrays."""
+        zone_count = len(self.options.pool.zones_for(pool_type)) if spare_count(count) else 1
+        return min(ceil((count + count_step(count)) / zone_count) * zone_count, self.options.max_count(pool_type))
 
     def _most_to_try(self, pool_type: PoolType, start: int) -> int:
         return min(2 * start + self.min_count(pool_type), self.options.max_count(pool_type))
@@ -315,8 +320,7 @@ class ReplacementSearch:
         self._raises[pool_type.name] += 1
         can_grow = estimate.fits and not estimate.doubt and estimate.count < self.options.max_count(pool_type)
         if can_grow and self._raises[pool_type.name] <= _MAX_SINGLE_RAISES:
-            count = min(estimate.count + count_step(estimate.count), self.options.max_count(pool_type))
-            return self._assumed_to_fit(pool_type, count, problem)
+            return self._assumed_to_fit(pool_type, self._next_count(pool_type, estimate.count), problem)
         return self.fewest_nodes(pool_type.name)
 
     def fewest_nodes(self, type_name: str, *, in_all_orders: bool = True) -> TypeResult:

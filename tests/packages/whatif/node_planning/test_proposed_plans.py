@@ -11,7 +11,7 @@ from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.operations.plan.shrink import ConsolidationQuestion, consolidate
 from kschedctl.whatif import cuts
 from kschedctl.whatif.arrays.placement import NO_NODE
-from kschedctl.whatif.node_planning import node_sample, packing_queue, proposed_removals, removal_check
+from kschedctl.whatif.node_planning import bisection, node_sample, packing_queue, proposed_removals, removal_check
 from kschedctl.whatif.node_planning.estimated_risk import EstimatedRisk, RiskEstimator, is_modeled
 from kschedctl.whatif.node_planning.packing import Packing
 from kschedctl.whatif.node_planning.packing_model import PackingModel
@@ -235,3 +235,12 @@ def test_only_a_node_that_a_pod_can_use_switches_to_the_model(extra, is_useful, 
 def test_cluster_without_movable_pods_has_a_plan(options, size):
     report = Case(f"plan --shrink --orders 1 --allow-caveat no-pods {options}", NODES).run().report
     assert pool_size(report) == size
+
+
+@pytest.mark.parametrize("steps", [2, 3])
+def test_large_pool_gets_as_many_nodes_in_each_zone(steps, monkeypatch):
+    monkeypatch.setattr(bisection, "_STEPS", steps)
+
+    report = safe_plan("--replace-pool general=medium", options="--survive nodes=1 --orders 2")
+
+    assert (report["verdict"], pool_size(report) % 3) == ("yes", 0)
