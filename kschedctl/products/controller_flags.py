@@ -37,7 +37,9 @@ class ControllerFlag(ProductFact, frozen=True):
 
 
 _updater_flag = partial(
-    ControllerFlag, program="vpa-updater", source="kubernetes/autoscaler: vertical-pod-autoscaler/pkg/updater/"
+    ControllerFlag,
+    program="vpa-updater",
+    source="https://github.com/kubernetes/autoscaler/tree/master/vertical-pod-autoscaler/pkg/updater",
 )
 VPA_MIN_REPLICAS: Final = _updater_flag("min-replicas")
 VPA_EVICTION_TOLERANCE: Final = _updater_flag("eviction-tolerance")
