@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.simulation.modes import FailMode
+from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 
@@ -25,8 +26,9 @@ class FailureOptions(SimulationOptions, frozen=True, kw_only=True):
 
     @property
     def requests_changes(self) -> bool:
-        """Growth only sizes the nodes here. It asks for no pods that a quota would have to admit today."""
-        return not all(isinstance(change, Grow) for change in self.changes)
+        """Growth only sizes the nodes here, also on top of added ones. It asks for no pods that need quota today."""
+        grows = any(isinstance(change, Grow) for change in self.changes)
+        return not all(grows and isinstance(change, Grow | AddNode) for change in self.changes)
 
     def tolerance(self, nodes: int, zones: int = 0, *, except_pinned: bool = False) -> FailureTolerance:
         """Return the requirement to survive the loss of some nodes or zones."""

@@ -45,3 +45,10 @@ def test_every_screen_has_the_command(command, output):
     screen = cli.ask(command, NARROW, QUESTIONS[command], "--no-fixes", "-o", output).stdout
 
     assert EXPORT.partition(" -A")[0] in screen
+
+
+@pytest.mark.parametrize(("change", "exit_code"), [("--add-node like=a1", 0), ("--scale shop/deploy/web=3", 2)])
+def test_growth_on_added_nodes_asks_only_about_nodes(change, exit_code):
+    command = f"plan --grow 50% {change} --jobs 1"
+
+    assert cli.ask_json(command, NARROW, (), "--no-fixes", exit_codes=(exit_code,)).report["nodes"] == []
