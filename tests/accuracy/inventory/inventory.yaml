@@ -297,7 +297,7 @@ pod fields:
   class: assumed
   by: [recorded-start-failure]
   subject: Projected certificates
-  reason: The ClusterTrustBundle exists, and the signer issues the pod's certificate.
+  reason: The signer issues them. A ClusterTrustBundle exists, unless an export shows otherwise.
 - entries: >-
     AppArmorProfile.localhostProfile SeccompProfile.localhostProfile SecurityProfileOCIBase.localhostProfile
     Sysctl.name
@@ -306,7 +306,7 @@ pod fields:
   class: assumed
   by: [recorded-create-failure]
   subject: Windows gMSA
-  reason: The GMSACredentialSpec exists, and the pod's ServiceAccount may use it.
+  reason: The ServiceAccount may use the GMSACredentialSpec. It exists, unless an export shows otherwise.
 - entries: PodReadinessGate.conditionType
   class: assumed
   subject: Readiness gates
