@@ -537,6 +537,11 @@ class PodSummary(ReportObject, frozen=True, kw_only=True):
         """`namespace/name`, with a placeholder if an invalid pod has no name."""
         return f"{self.namespace}/{self.name or '(without a name)'}"
 
+    @property
+    def is_from_manifest(self) -> bool:
+        """Whether the manifests would create it."""
+        return not self.exists and not (self.workload and self.workload.from_cluster) and not self.statuses
+
 
 Code = Literal["Error", "Unschedulable", "UnschedulableAndUnresolvable"]
 

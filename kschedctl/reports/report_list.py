@@ -14,7 +14,6 @@ from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.objects.reporting.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import SummaryField
 from kschedctl.reports.command_target import addressed, target_cluster
-from kschedctl.reports.explain.figures import is_from_manifest
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.masking import masked
 from kschedctl.reports.model import Blocked, BlockedList, Caveat, ClusterSummary, PodSummary, Verdict, VerdictName
@@ -64,7 +63,7 @@ class ReportList:
             if index == 0:  # All items are about one cluster.
                 self._cluster = target_cluster(report)
                 pod = getattr(report, "pod", None)
-                self._is_about_manifests = isinstance(pod, PodSummary) and is_from_manifest(pod)
+                self._is_about_manifests = isinstance(pod, PodSummary) and pod.is_from_manifest
             if self._cluster is not None:
                 report = addressed(report, self._cluster)
             if verdict := getattr(report, "verdict", None):

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.blocked_by import workload_of_pod
-from kschedctl.reports.explain.figures import is_from_manifest
 from kschedctl.reports.explain.model import Explanation
 
 if TYPE_CHECKING:
@@ -39,7 +38,7 @@ class JointTrials:
         keys = {workload_of_pod(request.pod_summary()) for request in self._from_manifests}
 
         def takes_part(report: Explanation | Preemption) -> bool:
-            return is_from_manifest(report.pod) and workload_of_pod(report.pod) in keys
+            return report.pod.is_from_manifest and workload_of_pod(report.pod) in keys
 
         own = list(filter(takes_part, reports))
         if not own or not self._is_open(own):
@@ -65,7 +64,7 @@ class JointTrials:
 
     def for_missing_pods(self, report: Explanation | Preemption) -> ReplicaTrial | None:
         """Return how the missing pods of a report fare, or None if it fails alone or has the only pod."""
-        if report.verdict == "no" or report.simulated_answer() != "yes" or is_from_manifest(report.pod):
+        if report.verdict == "no" or report.simulated_answer() != "yes" or report.pod.is_from_manifest:
             return None
         if report.pod.full_name not in self._missing_names:
             return None

@@ -60,11 +60,6 @@ class PodReport(Protocol):
         """See `Report.figures`."""
 
 
-def is_from_manifest(pod: PodSummary) -> bool:
-    """Return whether a report is about a pod that the manifests would create."""
-    return not pod.exists and not (pod.workload and pod.workload.from_cluster) and not pod.statuses
-
-
 def failing_outcome(report: PodReport) -> FailingOutcome:
     """Return the outcome of a report whose verdict is no, although the evaluated pod gets a node."""
     key = workload_of_pod(report.pod)

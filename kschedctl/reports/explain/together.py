@@ -11,7 +11,7 @@ from kschedctl.objects.text.phrases import count_of_total, format_names
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
-from kschedctl.reports.explain.figures import PodReport, is_from_manifest, total_figures
+from kschedctl.reports.explain.figures import PodReport, total_figures
 from kschedctl.reports.explain.pod_states import pod_title
 from kschedctl.reports.explain.present_model import ReplicaFit
 from kschedctl.reports.layout.advice import Advice
@@ -23,7 +23,7 @@ def shortage_state(pod: PodSummary, fit: ReplicaFit, *, is_joint: bool) -> str:
     """Say how many pods fit, although the evaluated one does. `is_joint` is whether other workloads take part."""
     name = workload_of_pod(pod).full_name
     verb = "fits" if fit.fitting == 1 else "fit"
-    if is_from_manifest(pod) and is_joint:
+    if pod.is_from_manifest and is_joint:
         pending = count_of_total(fit.wanted - fit.fitting, fit.wanted, "pod")
         return f"with the other workloads, {name} would lack {pending}"
     if not is_joint:
@@ -39,7 +39,7 @@ def contention_text(pod: PodSummary, fit: ReplicaFit) -> str:
     """Say what happens to pods that fit alone."""
     if fit.cause is not None:
         return f"{shortage_state(pod, fit, is_joint=True)}: {fit.cause.reason}"
-    others = "workloads" if is_from_manifest(pod) else "missing pods"
+    others = "workloads" if pod.is_from_manifest else "missing pods"
     victims = format_names(fit.preempted_pods, 2)
     return f"with the other {others}, {workload_of_pod(pod).full_name} fits only by preempting {victims}"
 
@@ -89,7 +89,7 @@ def with_joint_result(reports: Sequence[PodReport], answer: Answer) -> tuple[Scr
 
 def with_all_pending_pods(reports: Sequence[PodReport], answer: Answer) -> Answer:
     """Let a failure of manifests count all their pods, and not the one that was evaluated for each workload."""
-    if not all(is_from_manifest(report.pod) for report in reports):
+    if not all(report.pod.is_from_manifest for report in reports):
         return answer
     pending = {named(workload_of_pod(report.pod)): report.figures().pending for report in reports}
     blocked = [replace(entry, pods=pending.get(entry.workload, entry.pods) or None) for entry in answer.blocked]
