@@ -18,6 +18,7 @@ from commands import main
 from tests.support import cli, kinds
 from tests.support import manifests as m
 from tests.support.cli import Done
+from tests.support.frame_stack import reserve_frame_stack
 from tests.support.input_files import write_files
 from tests.support.live import clock
 from tests.support.own_formats import catalogue, scenario
@@ -58,6 +59,7 @@ def pytest_configure(config):
     if corpus and not any((corpus / folder).is_dir() for folder in CORPUS_FOLDERS):
         raise pytest.UsageError(f"--corpus: {corpus} has none of the folders {', '.join(CORPUS_FOLDERS)}")
     gc.set_threshold(100_000, 10, 100)
+    reserve_frame_stack(pytest.CallInfo.from_call.__func__)  # it calls every collector, fixture and test
     # A failed search for fixes fails a test that runs the program in a subprocess, too.
     os.environ["PYTHONWARNINGS"] = "error:internal error"
     # Recorded snapshots grow old, and no test may depend on the clock.
