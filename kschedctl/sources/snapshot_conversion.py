@@ -38,7 +38,8 @@ def to_snapshot(
         keep_annotations: Patterns for extra annotations to keep.
     """
     annotation_filter = AnnotationFilter(keep_annotations)
-    objects = [reduce_object(obj, annotation_filter) for obj in without_irrelevant_events(loaded_objects.objects)]
+    digested = map(loaded_objects.exported.with_digests, without_irrelevant_events(loaded_objects.objects))
+    objects = [reduce_object(obj, annotation_filter) for obj in digested]
     headers = loaded_objects.headers
     # A List or a directory that was converted from a snapshot has its header.
     stored_headers = loaded_objects.snapshots or [stored for stored in headers if stored.is_reduced]

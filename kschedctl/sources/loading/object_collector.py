@@ -76,7 +76,9 @@ _LIST = "List"
 _CONFIG_MAP = ("v1", "ConfigMap")
 _MAX_LIST_DEPTH = 8
 _MAX_DIGESTED_PODS = 200
-"""Digesting a bare pod takes several times as long as decoding it. Further ones need the marks of a deploy tool."""
+"""Digesting a bare pod takes several times as long as decoding it. Without the marks of a deploy tool, further
+ones get their digests only when a write or a snapshot needs them.
+"""
 _DEPLOY_MARKS = frozenset(
     {LAST_APPLIED, RELEASE_NAME, *(marker for applier in APPLIERS for marker in applier.markers)}
 )
@@ -458,10 +460,13 @@ class ObjectCollector(CollectedObjects):
             self.exported.add_simulated(obj, kind, source)
         if obj.__class__ is Pod:
             self.usage.note_restarts(obj, source)
-            obj = with_ready_time(obj, source)
-            self._bare_pod_count += not obj.metadata.owner_references
-            is_digested = self._bare_pod_count <= _MAX_DIGESTED_PODS or _has_deploy_marks(obj)
-            return _with_live_digests(obj, source) if is_digested else obj
+            if obj.metadata.owner_references:
+                return with_ready_time(obj, source)
+            self._bare_pod_count += 1
+            if self._bare_pod_count <= _MAX_DIGESTED_PODS or _has_deploy_marks(obj):
+                return _with_live_digests(obj, source)
+            self.exported.defer_digests(obj, source)
+            return obj
         obj = _with_live_digests(obj, source)
         return with_managed_fields(with_autoscaler_command(with_digest(obj, source), source), source)
 

@@ -9,15 +9,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import chain
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import msgspec
 
+from kschedctl.objects.digests.field_digests import with_field_digests
 from kschedctl.objects.kinds import Kind
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
 from kschedctl.products.config_map_settings import CONFIG_MAP_SETTINGS, ConfigMapSetting
+from kschedctl.sources.applied.applied_configuration import applied_configuration
 from kschedctl.sources.applied.fingerprints import with_fingerprints
 
+_T = TypeVar("_T", bound=TopLevel)
 _Source = Mapping[str, Any] | msgspec.Raw | memoryview
 _Key = tuple[str, str, str, str]
 """An API group, a kind, a namespace and a name."""
@@ -37,17 +41,28 @@ class _Named(msgspec.Struct):
     metadata: _Metadata
 
 
+class _WithSpec(msgspec.Struct):
+    spec: msgspec.Raw
+
+
+_decode_spec: Final = msgspec.json.Decoder(_WithSpec).decode
+
+
 class ExportedObjects(msgspec.Struct, frozen=True):
     """The objects, by identity. Of several copies, the last one counts."""
 
     _encoded: dict[_Key, bytes] = {}
     _settings: dict[tuple[str, _Key], str] = {}
+    _pod_specs: dict[tuple[str, str], bytes] = {}
+    """The bare pods that have no digests yet, by full name and uid."""
 
     def __bool__(self) -> bool:
         return bool(self._encoded)
 
     def __add__(self, other: ExportedObjects) -> ExportedObjects:
-        return ExportedObjects(self._encoded | other._encoded, self._settings | other._settings)
+        return ExportedObjects(
+            self._encoded | other._encoded, self._settings | other._settings, self._pod_specs | other._pod_specs
+        )
 
     def add(self, api_version: str, kind: str, source: _Source) -> None:
         """Keep an object, unless it is malformed. Of those that a controller owns, pods and PVCs read only data."""
@@ -74,6 +89,22 @@ class ExportedObjects(msgspec.Struct, frozen=True):
         is_whole = bool(obj.metadata.resource_version)
         if is_whole and not obj.metadata.owner_references and (not is_numerous or _was_applied(source)):
             self.add(obj.api_version or kind.api_versions[0], kind.kind, source)
+
+    def defer_digests(self, pod: Pod, source: _Source) -> None:
+        """Keep a bare pod's spec for `with_digests`, without the indentation that is most of kubectl's JSON."""
+        with suppress(KeyError, *_ERRORS):
+            spec = msgspec.json.encode(source["spec"]) if isinstance(source, Mapping) else _decode_spec(source).spec
+            self._pod_specs[pod.full_name, pod.metadata.uid] = msgspec.json.format(spec, indent=-1)
+
+    def with_digests(self, obj: _T) -> _T:
+        """Return a live object with the digests that were deferred, if there are any."""
+        if not (self._pod_specs and type(obj) is Pod and obj.metadata.kschedctl_digests is None):
+            return obj
+        spec = self._pod_specs.get((obj.full_name, obj.metadata.uid))
+        if spec is None:
+            return obj
+        whole = self.find("v1", "Pod", obj.metadata.namespace, obj.name)
+        return with_field_digests(obj, {"spec": _decoded(spec)}, whole and applied_configuration(whole))
 
     def find(self, api_version: str, kind: str, namespace: str, name: str) -> dict[str, Any] | None:
         """Return an object of a namespace, or one without any. Another API version may have other fields."""

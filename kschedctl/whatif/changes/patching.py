@@ -53,7 +53,10 @@ def patch_object(
         UsageError: The patch or its result is malformed. The message starts with `failure`.
     """
     written, is_complete = _last_write(api_state, old)
-    old = with_field_digests(old, written) if is_complete else old
+    if is_complete:
+        old = with_field_digests(old, written)
+    elif api_state.admission_inputs is not None:
+        old = api_state.admission_inputs.cluster.exported.with_digests(old)
     new, patched = patched_object(old, lambda original: _with_account_alias(patcher(original)), failure, written)
     if recreate:
         api_state.submit(AdmissionRequest.deletion(old, place=place))

@@ -105,6 +105,7 @@ class ObjectValidation(AdmissionPlugin):
                 yield RuleViolation.of(problem, rule="apply-rejected", hint=None, next_step=problem.hint or "")
             return
         live = None if request.may_recreate else request.old_object
+        live = live and self.inputs.cluster.exported.with_digests(live)
         merge = self.inputs.release.merges.get(request.key)
         merge = merge if merge is not None and merge.merged is document else None
         is_result = request.partial is not None or (merge is not None and merge.history.is_exact)

@@ -6,6 +6,7 @@ from base64 import b64encode
 from pathlib import Path
 
 import pytest
+import yaml
 
 import kschedctl
 from tests.support import cli
@@ -212,12 +213,52 @@ def test_conflict_is_found_in_the_managed_fields_of_an_export(name, fields):
     assert weights == ["blocker", None, None]
 
 
-@pytest.mark.parametrize(("value", "expected"), [("1", None), ("2", "blocker")])
-def test_applied_pod_is_compared_however_many_bare_pods_come_first(monkeypatch, value, expected):
+@pytest.fixture
+def many_bare_pods(monkeypatch):
     monkeypatch.setattr("kschedctl.sources.loading.object_collector._MAX_DIGESTED_PODS", 0)
-    stored, written = (m.pod("web", m.pod_spec(100, env={"A": each})) for each in ("1", value))
 
-    assert refusal(written, cluster=[applied(stored)]) == expected
+
+def pod_with(**variables):
+    return m.pod("web", m.pod_spec(100, env=variables))
+
+
+@pytest.mark.usefixtures("many_bare_pods")
+@pytest.mark.parametrize("stored_as", [applied, live])
+@pytest.mark.parametrize(("value", "expected"), [("1", None), ("2", "blocker")])
+def test_pod_is_compared_however_many_bare_pods_come_first(stored_as, value, expected):
+    assert refusal(pod_with(A=value), cluster=[stored_as(pod_with(A="1"))]) == expected
+
+
+@pytest.mark.usefixtures("many_bare_pods")
+@pytest.mark.parametrize(("value", "is_refused"), [("1", False), ("2", True)])
+def test_patch_is_compared_however_many_bare_pods_come_first(value, is_refused):
+    patch = [{"op": "add", "path": "/spec/containers/0/env", "value": [{"name": "A", "value": value}]}]
+    changes = [{"json-patch": {"object": f"{m.NAMESPACE}/pod/web", "patch": patch}}]
+    Path("changes.yaml").write_text(json.dumps(changes))
+    cluster = [m.node("a1"), live(pod_with(A="1"))]
+
+    findings = cli.ask_json("simulate --no-fixes --changes changes.yaml", cluster).report["findings"]
+
+    assert any(each["code"] == "apply-rejected" for each in findings) == is_refused
+
+
+@pytest.mark.parametrize("manager", ["kubectl", "airflow"])
+@pytest.mark.parametrize("dump", [json.dumps, yaml.safe_dump])
+def test_snapshot_has_the_same_digests_however_many_bare_pods_come_first(request, manager, dump):
+    entry = {"manager": manager, "operation": "Apply", "fieldsV1": {"f:spec": {"f:containers": {}}}}
+    pod = live(pod_with(A="1"), managedFields=[entry] if manager == "kubectl" else [])
+    Path("export").write_text(dump(m.as_list([m.node("a1"), pod])))
+
+    def stored_digests():
+        cli.run("snapshot", "convert", "export", "-o", "snapshot.json")
+        objects = kschedctl.Cluster.load("snapshot.json").objects
+        return next(obj.metadata.kschedctl_digests for obj in objects if obj.name == "web")
+
+    expected = stored_digests()
+    request.getfixturevalue("many_bare_pods")
+
+    assert expected
+    assert stored_digests() == expected
 
 
 @pytest.mark.parametrize("name", o.UPDATES)
