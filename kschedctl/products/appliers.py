@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from kschedctl.products.controller_flags import OVERRIDE_MANAGER_FLAG, ControllerFlag
 from kschedctl.products.fact import ProductFact
 
 
@@ -48,7 +49,7 @@ class Applier(ProductFact, frozen=True, kw_only=True):
         is_server_side: How it applies if nothing else shows that. None if both kinds of apply are common.
         force_flag: The flag without which it does not overwrite another manager's fields. Empty if it always does.
         adopted_managers: How the names of the managers start whose fields its server-side apply takes over.
-        adoption_flag: The flag with which its controller's Deployment names a further one.
+        adoption_flag: The flag with which its controller names further ones.
         no_adoption_mark: The label or annotation, and its value in lower case, with which it takes over none.
         dry_runs_first: Whether an object must pass a dry run before it takes over those fields.
         replaces: Whether it always overwrites the live object.
@@ -70,7 +71,7 @@ class Applier(ProductFact, frozen=True, kw_only=True):
     is_server_side: bool | None = None
     force_flag: str = ""
     adopted_managers: tuple[str, ...] = ()
-    adoption_flag: str = ""
+    adoption_flag: ControllerFlag | None = None
     no_adoption_mark: tuple[str, str] | None = None
     dry_runs_first: bool = False
     replaces: bool = False
@@ -150,7 +151,7 @@ APPLIERS: Final = (
         markers=("kustomize.toolkit.fluxcd.io/name",),
         is_server_side=True,
         adopted_managers=("kubectl", "before-first-apply"),
-        adoption_flag="override-manager",
+        adoption_flag=OVERRIDE_MANAGER_FLAG,
         no_adoption_mark=("kustomize.toolkit.fluxcd.io/ssa", "merge"),
         dry_runs_first=True,
         reconciles=True,

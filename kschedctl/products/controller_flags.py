@@ -1,4 +1,4 @@
-"""The flags of controllers that a simulation follows. Each is a number or a duration, and so no credential."""
+"""The flags of controllers that a simulation follows. Each is an amount or names, and so no credential."""
 
 from __future__ import annotations
 
@@ -18,11 +18,13 @@ class ControllerFlag(ProductFact, frozen=True):
         name: Its name, without dashes in front.
         program: A pattern for a container's name and image, joined by a space.
         variable: The environment variable that sets its default, if there is one.
+        takes_names: Whether each use adds a field manager. The value then lists them with commas. Redaction drops it.
     """
 
     name: str
     program: str
     variable: str = ""
+    takes_names: bool = False
 
     def is_read_by(self, name: str, image: str) -> bool:
         """Return whether a container runs its program."""
@@ -51,7 +53,14 @@ SYNC_TIMEOUT_FLAG: Final = ControllerFlag(
     "ARGOCD_APPLICATION_CONTROLLER_SYNC_TIMEOUT",
     source="https://argo-cd.readthedocs.io/en/stable/operator-manual/server-commands/argocd-application-controller/",
 )
+OVERRIDE_MANAGER_FLAG: Final = ControllerFlag(
+    "override-manager",
+    "kustomize-controller",
+    takes_names=True,
+    source="fluxcd/kustomize-controller v1.10.3: main.go",
+)
 CONTROLLER_FLAGS: Final = (
     *(VPA_MIN_REPLICAS, VPA_EVICTION_TOLERANCE, VPA_UPDATE_THRESHOLD, VPA_LIFETIME),
     SYNC_TIMEOUT_FLAG,
+    OVERRIDE_MANAGER_FLAG,
 )

@@ -19,7 +19,6 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.release import Release
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.autoscaler_flags import split_flags
 from kschedctl.objects.meta import ObjectMeta, ToolFields, TopLevel
 from kschedctl.products.appliers import (
     APPLIERS,
@@ -91,16 +90,16 @@ class ApplyMethods:
         return replace(method, replaces=is_replaced, adopted_managers=adopted_managers)
 
     def _further_managers(self, applier: Applier) -> list[str]:
-        """Return those that a controller among the manifests is set to override. No snapshot has its flags."""
-        controller = self._deployments.get(applier.manager) if applier.adoption_flag else None
-        containers = Field("", controller).at("spec.template.spec.containers").items
-        flags = split_flags([arg.text for container in containers for arg in container["args"].items])
-        return [value for name, value in flags if name == applier.adoption_flag and value]
+        """Return those that the tool's controller is set to override."""
+        names = applier.adoption_flag.value_in(self._controllers) if applier.adoption_flag else ""
+        return names.split(",") if names else []
 
     @cached_property
-    def _deployments(self) -> dict[str, Mapping[str, Any] | None]:
-        documents = self._manifests.documents_by_id()
-        return {obj.name: documents.get(id(obj)) for obj in self._manifests.objects if isinstance(obj, Deployment)}
+    def _controllers(self) -> list[Deployment]:
+        """The Deployments with known flags. A manifest replaces the live one."""
+        objects = (*self._manifests.live_controllers, *self._manifests.objects)
+        deployments = {obj.full_name: obj for obj in objects if isinstance(obj, Deployment)}
+        return [deployment for deployment in deployments.values() if deployment.kschedctl_flags]
 
     def of_document(self, document: Mapping[str, Any]) -> ApplyMethod:
         """Return the method for a manifest of another kind, whose live object the input does not have."""

@@ -77,6 +77,7 @@ class ManifestSet(Struct, frozen=True):
         base_resources: The custom resources of the base revision. Those of a base revision are its own.
         live_resources: The custom resources in the cluster input.
         live_bundles: The Applications and HelmReleases of an export. Their settings count unless a manifest has them.
+        live_controllers: The cluster's Deployments that have known flags. The same holds for those.
         objections: The edits of custom resources that their operators refuse, or may.
         helm: How Helm applies them, if they were rendered from a chart.
         is_baseline: Whether they only show the cluster without the change that a gate judges.
@@ -103,6 +104,7 @@ class ManifestSet(Struct, frozen=True):
     base_resources: Mapping[WorkloadKey, Mapping[str, Any]] = {}
     live_resources: Sequence[SkippedObject] = ()
     live_bundles: Sequence[Mapping[str, Any]] = ()
+    live_controllers: Sequence[TopLevel] = ()
     objections: Sequence[EditObjection] = ()
     helm: HelmRun | None = None
     is_baseline: bool = False

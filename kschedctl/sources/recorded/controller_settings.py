@@ -15,6 +15,8 @@ from kschedctl.sources.recorded.cluster_autoscaler import command_words_of, cont
 
 _T = TypeVar("_T", bound=TopLevel)
 _AMOUNT: Final = re.compile(r"([0-9]{0,9}\.?[0-9]{1,9}[hms]?){1,3}")
+_MANAGER: Final = re.compile(r"[-\w.]{1,128}", re.ASCII)
+_IMAGES: Final = re.compile("vpa-updater|kustomize-controller")
 
 
 def with_controller_flags(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
@@ -23,7 +25,7 @@ def with_controller_flags(obj: _T, source: Mapping[str, Any] | msgspec.Raw | mem
         return obj
     values: dict[str, str] = {}
     for index, container in enumerate(obj.spec.template.spec.containers):
-        if "vpa-updater" in container.image or container.name.endswith("application-controller"):
+        if _IMAGES.search(container.image) or container.name.endswith("application-controller"):
             values |= _flag_values(container.name, container.image, container_data_of(source, index))
     return replace(obj, kschedctl_flags=values) if values else obj
 
@@ -32,9 +34,14 @@ def _flag_values(name: str, image: str, container: Mapping[str, Any]) -> dict[st
     from kschedctl.objects.autoscaler_flags import split_flags  # most clusters run no such controller
     from kschedctl.products.controller_flags import CONTROLLER_FLAGS
 
-    written = dict(split_flags(command_words_of(container)))
+    written = list(split_flags(command_words_of(container)))
     entries = container["env"] if isinstance(container.get("env"), list) else []
     variables = {str(each.get("name")): str(each.get("value")) for each in entries if isinstance(each, Mapping)}
-    flags = (flag for flag in CONTROLLER_FLAGS if flag.is_read_by(name, image))
-    values = {flag.name: written.get(flag.name, variables.get(flag.variable, "")) for flag in flags}
-    return {key: value for key, value in values.items() if len(value) <= 20 and _AMOUNT.fullmatch(value)}
+    values = {}
+    for flag in (flag for flag in CONTROLLER_FLAGS if flag.is_read_by(name, image)):
+        texts = [text for flag_name, text in written if flag_name == flag.name]
+        if flag.takes_names:
+            values[flag.name] = ",".join(filter(_MANAGER.fullmatch, texts))
+        elif len(text := texts[-1] if texts else variables.get(flag.variable, "")) <= 20 and _AMOUNT.fullmatch(text):
+            values[flag.name] = text
+    return {key: value for key, value in values.items() if value}

@@ -24,13 +24,14 @@ from kschedctl.objects import (
 from kschedctl.objects import meta as m
 from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
-from kschedctl.objects.apps import Deployment
+from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.karpenter_controller import has_karpenter_label
 from kschedctl.objects.kinds import KIND_BY_TYPE, kind_of
 from kschedctl.objects.nodes import karpenter_labels
 from kschedctl.objects.nodes.node_group_members import MACHINE_ANNOTATIONS
 from kschedctl.objects.references import ObjectNames
+from kschedctl.products.controller_flags import CONTROLLER_FLAGS
 from kschedctl.sources.applied.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.parsing.typed_decoding import SchemaMismatchError, decode
 from kschedctl.sources.redaction.cluster_autoscaler import redact_command
@@ -62,6 +63,10 @@ def rewrite_object(obj: m.TopLevel, redaction_scope: RedactionScope) -> m.TopLev
     """Return an object with all names in it replaced."""
     if type(obj) is Deployment and has_karpenter_label(obj):
         obj = replace(obj, kschedctl_had_karpenter_label=True)
+    if isinstance(obj, Deployment | StatefulSet) and obj.kschedctl_flags:
+        name_flags = {flag.name for flag in CONTROLLER_FLAGS if flag.takes_names}
+        amounts = {name: value for name, value in obj.kschedctl_flags.items() if name not in name_flags}
+        obj = replace(obj, kschedctl_flags=amounts or None)
     obj = rewrite(obj, redaction_scope, RULES)
     metadata = obj.metadata
     kind = KIND_BY_TYPE[type(obj)]

@@ -98,10 +98,10 @@ def _is_patched(live: TopLevel, methods: Sequence[ApplyMethod]) -> bool:
 
 
 def applied_alone(
-    manifest: TopLevel, written: Mapping[str, Any], live: TopLevel
+    manifest: TopLevel, written: Mapping[str, Any], live: TopLevel, deployments: Sequence[Deployment]
 ) -> tuple[TopLevel, Mapping[str, Any]]:
     """Return the merged object and its document, for a manifest that belongs to no release."""
-    method = ApplyMethods(ManifestSet(), Release([manifest], [live])).of_object(manifest)
+    method = ApplyMethods(ManifestSet(live_controllers=deployments), Release([manifest], [live])).of_object(manifest)
     merge = None if _is_edit(manifest, live) else _merge_of(manifest, written, live, [method])
     return (manifest, written) if merge is None else (merged_object(merge), merge.merged)
 
@@ -172,9 +172,13 @@ def _history_of(
     if (summary.manager, summary.server_side) != (method.applier.manager, method.is_server_side):
         return history  # the summary is for an apply like the last one
     adopts_as_usual = set(method.adopted_managers).issuperset(method.applier.adopted_managers)
+    # The summary assumes that the fields of further managers stay, and so start no rollout.
+    further_managers = tuple(set(method.adopted_managers).difference(method.applier.adopted_managers))
+    managers = (*(summary.foreign or ()), *(source.manager for source in summary.variables.values()))
+    adopts_more = any(manager.startswith(further_managers) for manager in managers)
     return replace(
         history,
-        kept_template=summary.kept_template,
+        kept_template=replace(summary.kept_template, own_digest="") if adopts_more else summary.kept_template,
         template_digest=live.spec.template.kschedctl_digest,
         loses_restart_time=summary.kept_template.loses_restart_time and adopts_as_usual,
     )

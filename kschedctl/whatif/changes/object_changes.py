@@ -18,6 +18,7 @@ from kschedctl.control_plane.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.control_plane.workloads.right_sizing import ResizeRemark
 from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
 from kschedctl.errors import UsageError
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
@@ -214,7 +215,7 @@ class AddObject(Change):
                 if old is not None and old.metadata.kschedctl_ownership:
                     from kschedctl.whatif.changes.merges import applied_alone  # few changes update an object
 
-                    obj, document = applied_alone(obj, document, old)
+                    obj, document = applied_alone(obj, document, old, list(api_state.all(Deployment)))
                 api_state.submit(write_request(api_state, obj, old, document=document, place=self.place))
                 api_state.documents = {**api_state.documents, key_of(obj): (document, True)}
             apply_object(api_state, obj)

@@ -15,7 +15,7 @@ from kschedctl.control_plane.workloads import Workload as AnyWorkload
 from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.errors import InputError, Place
-from kschedctl.objects.apps import ReplicaSet
+from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
@@ -71,6 +71,8 @@ def read_manifests(
         manifests = replace(manifests, objects=tuple(map(cluster.omissions.kept_in, manifests.objects)))
     if paths and (live_bundles := cluster.exported.bundles()):
         manifests = replace(manifests, live_bundles=live_bundles)
+    if paths and (controllers := [obj for obj in cluster.objects if type(obj) is Deployment and obj.kschedctl_flags]):
+        manifests = replace(manifests, live_controllers=controllers)
     manifests = _merged_into_cluster(manifests, cluster, paths, manifests if is_base else base)
     if paths and (cluster.question.patches or cluster.question.deletions or changes):
         from kschedctl.whatif.changes.object_changes import with_patches  # slow to import

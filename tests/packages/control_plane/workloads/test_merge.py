@@ -1,11 +1,13 @@
 """What each deploy tool keeps of a live object. `tests/accuracy/applies` compares the same with the real tools."""
 
 import json
+from pathlib import Path
 
 import pytest
 
 from kschedctl import Cluster
 from kschedctl.control_plane.workloads.merge.stored_object import stored_object
+from kschedctl.objects.digests.template_digest import compute_digest
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.patches.json_patch import to_document
 from kschedctl.operations.shared.inputs.manifests import read_manifests
@@ -191,14 +193,50 @@ def test_forced_helm_release_replaces_its_objects_on_the_client_side(upgrade, st
     assert ("memory" in requests_of(merged)) == stays
 
 
-@pytest.mark.parametrize(("overridden", "stays"), [("k9s", False), ("lens", True)])
-def test_flux_takes_over_the_managers_that_its_flags_name(overridden, stays):
-    controller = m.deployment("kustomize-controller", 1, m.pod_spec(100))
-    controller["spec"]["template"]["spec"]["containers"][0]["args"] = [f"--override-manager={overridden}"]
+def flux_controller(*overridden, replicas=1):
+    spec = m.pod_spec(100, image="ghcr.io/fluxcd/kustomize-controller:v1.7.0")
+    spec["containers"][0]["args"] = [f"--override-manager={manager}" for manager in overridden]
+    return m.deployment("kustomize-controller", replicas, spec)
 
-    release = release_for(edited(deployed(WEB, "flux"), MEMORY, "k9s"), m.as_list([marked(WEB, "flux"), controller]))
+
+@pytest.mark.parametrize(
+    ("live", "applied", "stays"),
+    [
+        ([], [flux_controller("k9s")], False),
+        ([], [flux_controller("lens")], True),
+        ([flux_controller("k9s", "lens")], [], False),
+        ([flux_controller("lens")], [], True),
+        ([flux_controller("k9s")], [flux_controller()], True),
+        ([flux_controller("k9s", replicas=0)], [], True),
+    ],
+    ids=["manifest", "another manager", "cluster", "another one there", "flag is removed", "scaled to 0"],
+)
+@pytest.mark.parametrize("snapshot", [(), []], ids=["export", "snapshot"])
+def test_flux_takes_over_the_managers_that_its_flags_name(live, applied, stays, snapshot):
+    cluster = m.as_list([edited(deployed(WEB, "flux"), MEMORY, "k9s"), *live])
+
+    release = release_for(cluster, m.as_list([marked(WEB, "flux"), *applied]), snapshot=snapshot)
 
     assert ("memory" in requests_of(release)) == stays
+
+
+@pytest.mark.parametrize(("overridden", "rolls_out"), [("k9s", True), ("lens", False)])
+def test_flux_starts_a_rollout_by_removing_the_variable_of_an_overridden_manager(overridden, rolls_out):
+    live = edited(deployed(WEB, "flux"), in_container(env=[{"name": "DEBUG", "value": "1"}]), "k9s")
+
+    release = release_for(m.as_list([live, flux_controller(overridden)]), marked(WEB, "flux"))
+
+    _, digest = release.objects[0].spec.template.spec.digest_after_apply
+    assert (digest != compute_digest(live["spec"]["template"])) == rolls_out
+
+
+@pytest.mark.parametrize(("flags", "is_stored"), [([], True), (["--redact", "names"], False)])
+def test_redaction_removes_the_overridden_managers(flags, is_stored):
+    path = write_list("cluster.json", [m.node("a1"), flux_controller("acme-deployer")])
+
+    cli.run("snapshot", "convert", path, "-o", "snapshot.json", *flags)
+
+    assert ("acme-deployer" in Path("snapshot.json").read_text()) == is_stored
 
 
 @pytest.mark.parametrize(("options", "stays"), [(["Replace=true"], False), (["Prune=false"], True)])
