@@ -15,6 +15,7 @@ _FINAL_CORDON: Final = Taint(key=CORDON_TAINT, effect="NoSchedule")
 """Kubernetes has one taint for both, so only their identity tells them apart."""
 _COPY_OF: Final = "kschedctl.dev/copy-of"
 _DOUBTFUL_LABELS: Final = "kschedctl.dev/doubtful-labels"
+_DOUBTFUL_TAINTS: Final = "kschedctl.dev/doubtful-taints"
 
 
 def with_cordon(node: Node, cordoned: bool, *, precedes_deletion: bool = False) -> Node:
@@ -45,15 +46,21 @@ def original_of(node: Node) -> str | None:
     return node.metadata.annotations.get(_COPY_OF)
 
 
-def with_doubtful_labels(node: Node, keys: Collection[str]) -> Node:
-    """Record in a simulated node which of its labels a real one may lack."""
-    annotations = {**node.metadata.annotations, _DOUBTFUL_LABELS: ",".join(sorted(keys))}
+def with_doubts(node: Node, label_keys: Collection[str], taint_keys: Collection[str]) -> Node:
+    """Record in a simulated node which of its labels and taints a real one may lack."""
+    doubts = {_DOUBTFUL_LABELS: label_keys, _DOUBTFUL_TAINTS: taint_keys}
+    annotations = node.metadata.annotations | {name: ",".join(sorted(keys)) for name, keys in doubts.items() if keys}
     return replace(node, metadata=replace(node.metadata, annotations=annotations))
 
 
 def doubtful_labels(node: Node) -> set[str]:
     """Return the keys of those labels."""
     return set(filter(None, node.metadata.annotations.get(_DOUBTFUL_LABELS, "").split(",")))
+
+
+def doubtful_taints(node: Node) -> set[str]:
+    """Return the keys of those taints."""
+    return set(filter(None, node.metadata.annotations.get(_DOUBTFUL_TAINTS, "").split(",")))
 
 
 def with_taint(node: Node, taint: Taint) -> Node:
@@ -65,6 +72,12 @@ def with_taint(node: Node, taint: Taint) -> Node:
 def without_taint(node: Node, taint: Taint) -> Node:
     """Remove the taint with this key and effect. An empty effect matches any effect."""
     other_taints = tuple(t for t in node.spec.taints if t.key != taint.key or taint.effect not in ("", t.effect))
+    return replace(node, spec=replace(node.spec, taints=other_taints))
+
+
+def without_taints(node: Node, keys: Collection[str]) -> Node:
+    """Remove the taints with some keys."""
+    other_taints = tuple(taint for taint in node.spec.taints if taint.key not in keys)
     return replace(node, spec=replace(node.spec, taints=other_taints))
 
 

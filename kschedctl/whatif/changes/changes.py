@@ -45,20 +45,23 @@ from kschedctl.simulation.controllers.release import prune
 from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.nodes.agents.new_nodes import drop_missing_hardware
+from kschedctl.simulation.nodes.hand_set_taints import hand_set_taints
 from kschedctl.simulation.nodes.lifecycle import (
     add_nodes,
     evict_intolerant_pods,
     fail_domain,
+    lasting_taints,
     remove_nodes,
     shutdown_mode,
 )
 from kschedctl.simulation.nodes.node_edits import (
     with_allocatable,
     with_cordon,
-    with_doubtful_labels,
+    with_doubts,
     with_label,
     with_taint,
     without_taint,
+    without_taints,
 )
 from kschedctl.simulation.state.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.store import Store
@@ -267,7 +270,7 @@ class AddNode(Change):
         csi_node: The CSI drivers and attach limits of each new node.
         first: Add them before all other changes, so that a failure or a taint can include them.
         allocatable: Allocatable amounts to add or override, as for a larger instance type.
-        drops_kubectl_labels: Drop the labels that only kubectl has set on the copied node, instead of doubting them.
+        drops_hand_set: Drop the labels and taints that only kubectl has set on the original, instead of doubting them.
     """
 
     count: int = 1
@@ -278,7 +281,7 @@ class AddNode(Change):
     csi_node: CsiNode | None = None
     first: bool = field(default=False, kw_only=True, repr=False)
     allocatable: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False)
-    drops_kubectl_labels: bool = field(default=False, kw_only=True, repr=False)
+    drops_hand_set: bool = field(default=False, kw_only=True, repr=False)
 
     def apply(self, api_state: ApiState) -> None:
         """See `Change.apply`."""
@@ -288,21 +291,24 @@ class AddNode(Change):
         if self.like and source_node is None:
             source_node = find_nodes(api_state, self.like)[0]
         template = self.node(source_node, ClusterLabels(api_state.all(Node)))
-        if source_node is not None and source_node.kschedctl_kubectl_labels:
-            template = self._with_kubectl_labels(template, source_node, api_state.loaded.nodes)
+        if source_node is not None and (source_node.kschedctl_kubectl_labels or source_node.kschedctl_kubectl_taints):
+            template = self._with_hand_set(template, source_node, api_state)
         nodes = add_nodes(api_state, template, self.count, source_node)
         if self.csi_node is not None:
             for node in nodes:
                 api_state.put(replace(self.csi_node, metadata=replace(self.csi_node.metadata, name=node.name)))
             drop_missing_hardware(api_state, nodes)
 
-    def _with_kubectl_labels(self, template: Node, source: Node, loaded_nodes: Sequence[Node]) -> Node:
-        peers = [node for node in loaded_nodes if node_pool(source) and node_pool(node) == node_pool(source)]
+    def _with_hand_set(self, template: Node, source: Node, api_state: ApiState) -> Node:
+        peers = [node for node in api_state.loaded.nodes if node_pool(source) and node_pool(node) == node_pool(source)]
         keys = kubectl_labels(peers or [source]).intersection(source.kschedctl_kubectl_labels).difference(self.labels)
-        if not self.drops_kubectl_labels:
-            return with_doubtful_labels(template, keys) if keys else template
+        # A taint that the question itself adds is meant for the copies too.
+        taints = hand_set_taints(api_state, api_state.loaded.find(Node, source.name) or source)
+        taint_keys = {taint.key for taint in taints if taint in lasting_taints(source)}
+        if not self.drops_hand_set:
+            return with_doubts(template, keys, taint_keys)
         labels = {key: value for key, value in template.metadata.labels.items() if key not in keys}
-        return replace(template, metadata=replace(template.metadata, labels=labels))
+        return without_taints(replace(template, metadata=replace(template.metadata, labels=labels)), taint_keys)
 
     def node(self, like: Node | None, cluster: ClusterLabels) -> Node:
         """Return the node to copy. A template also gets the labels of its kubelet and of its zone."""

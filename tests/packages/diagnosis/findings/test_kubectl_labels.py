@@ -153,3 +153,54 @@ def test_taint_that_was_set_by_hand_may_be_lost(command, managers, rival_selecto
     objects = [*map(tainted, ("a1", "a2"), managers), other, *running(m.deployment("search", 1, spec), "a1"), *rival]
 
     assert is_doubted(command, objects) == expected
+
+
+def dedicated_pool(manager, agent_cpu):
+    """Return a full node with a taint, and another node with a DaemonSet that does not tolerate it."""
+    agent = running(m.workload("DaemonSet", "agent", m.pod_spec(agent_cpu)), "b1") if agent_cpu else []
+    other = labeled(m.node("b1"), {POOL: "other"})
+    return [tainted("a1", manager), other, *running(dedicated("search"), "a1"), *agent]
+
+
+def dedicated(name):
+    spec = m.pod_spec(3000, nodeSelector={POOL: "main"}, tolerations=[DEDICATED | {"operator": "Exists"}])
+    return m.deployment(name, 1, spec)
+
+
+@pytest.mark.parametrize(
+    ("manager", "agent_cpu", "expected"),
+    [("kubectl-taint", 1500, True), ("kubelet", 1500, False), ("kubectl-taint", 0, False)],
+    ids=["by hand", "by the pool", "no other pod could come"],
+)
+@pytest.mark.parametrize("command", ["gate", "simulate", "capacity", "explain"])
+def test_added_node_may_lack_the_taint(command, manager, agent_cpu, expected):
+    objects = dedicated_pool(manager, agent_cpu)
+
+    assert is_doubted(f"{command} --add-node like=a1", objects, release=[dedicated("index")]) == expected
+
+
+@pytest.mark.parametrize(("manager", "expected"), [("kubectl-taint", True), ("kubelet", False)])
+def test_spare_node_may_lack_the_taint(manager, expected):
+    release = [m.deployment("any", 1, m.pod_spec(100))]
+    command = "gate --survive nodes=1 --add-node like=a1"
+
+    assert is_doubted(command, dedicated_pool(manager, 1500), release=release) == expected
+
+
+@pytest.mark.parametrize(
+    ("agent_cpu", "release"), [(500, dedicated("index")), (1500, m.deployment("any", 1, m.pod_spec(100)))]
+)
+def test_added_node_is_not_doubted_if_the_pods_do_without_the_taint(agent_cpu, release):
+    assert not is_doubted("gate --add-node like=a1", dedicated_pool("kubectl-taint", agent_cpu), release=[release])
+
+
+@pytest.mark.parametrize(("node_name", "expected"), [("b1", False), ("", True)], ids=["running", "pending"])
+@pytest.mark.parametrize("command", ["simulate", "capacity"])
+def test_only_a_pod_that_needs_a_node_competes_for_the_added_one(command, node_name, expected):
+    rival, replica_set = s.deployment("rival", 1, m.pod_spec(3000, priority=10))
+    pod = s.pod("rival-1", replica_set)
+    pod = patched(pod, spec={"nodeName": node_name}) | {"status": {"phase": "Running" if node_name else "Pending"}}
+    filler = [] if node_name else running(m.deployment("filler", 1, m.pod_spec(3000, priority=10)), "b1")
+    objects = [*dedicated_pool("kubectl-taint", 0), rival, replica_set, pod, *filler]
+
+    assert is_doubted(f"{command} --add-node like=a1", objects, release=[dedicated("index")]) == expected
