@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
+from kschedctl.cel.budget import COST_LIMIT
 from kschedctl.cel.compile_errors import compile_error
 from kschedctl.cel.reads import Schema, code_of
 from kschedctl.cel.rule_costs import MAX_RULE_COST, min_rule_cost
@@ -55,9 +56,10 @@ _OBJECT_FIELDS: Final = {
 def expression_problems(document: Document) -> Problems:
     """Yield the errors of a policy, a CRD, a webhook or device selectors. They do not show the expression."""
     manifest = Field("", document)
-    for field, error in (*_policy_errors(manifest), *_selector_errors(manifest)):
+    for field, error in _policy_errors(manifest):
         if error and "${" not in field.text:
             yield _compile_problem(field, error)
+    yield from _selector_problems(manifest)
     if type_of(document) != DEFINITION_TYPE:
         return
     for root in manifest.each("spec.versions[].schema.openAPIV3Schema"):
@@ -98,13 +100,18 @@ def _rule_problems(field: Field, schema: Schema, parents: tuple[Schema, ...]) ->
         yield from _rule_problems(child, child.mapping, (*parents, schema)) if child.mapping else ()
 
 
-def _selector_errors(manifest: Field) -> Iterator[tuple[Field, str]]:
+def _selector_problems(manifest: Field) -> Problems:
     if type_of(manifest.value) not in (CLASS_TYPE, *CLAIM_TYPES):
         return
-    from kschedctl.control_plane.scheduler.dra.cel import DeviceSelectors  # few releases have devices
+    from kschedctl.cel.selector_costs import max_selector_cost  # few releases have devices
+    from kschedctl.control_plane.scheduler.dra.cel import DeviceSelectors
 
     selectors = DeviceSelectors(lists=True)
-    for field in (selector.at("cel.expression") for selector in device_selectors(manifest)):
+    fields = (selector.at("cel.expression") for selector in device_selectors(manifest))
+    for field in (field for field in fields if "${" not in field.text):
         with suppress(UnsupportedError):
             if problem := selectors.compile_problem(field.text):
-                yield field, problem.message.removeprefix("compilation failed: ").partition("\n")[0]
+                yield _compile_problem(field, problem.message.removeprefix("compilation failed: ").partition("\n")[0])
+            elif max_selector_cost(field.text) > COST_LIMIT:
+                hint = "Use fewer nested loops, and search an attribute itself, not a result of orValue() or split()"
+                yield FieldProblem(field.path, "Forbidden: too complex, exceeds cost limit", hint)

@@ -145,11 +145,13 @@ class OtherKindValidation(AdmissionPlugin):
         """Yield the errors that depend on what the cluster has, or on the question."""
         from kschedctl.control_plane.admission.validation.omissions import creation_problems
         from kschedctl.control_plane.apiserver.invalid_expressions import expression_problems
+        from kschedctl.control_plane.apiserver.policies.documents import typed_document
 
         if self.inputs.release.is_for_deployment:  # otherwise a Service's selector may be there only to spread pods
             yield from self._omissions(request, document, earlier)
         if document != earlier.manifest and (problems := list(expression_problems(document))):
-            stored = list(expression_problems(earlier.live or earlier.manifest))
+            live = earlier.live or (request.old_object and typed_document(request.old_object))
+            stored = list(expression_problems(live or earlier.manifest))
             yield from (_violation(problem, is_certain=False) for problem in problems if problem not in stored)
         if type_of(document) == SERVICE_TYPE:
             yield from allocation_violations(request.key, document, self.inputs)
