@@ -7,6 +7,7 @@ content.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 from typing import Any
 
 import msgspec
@@ -24,8 +25,14 @@ def migrated(documents: Sequence[Any], model: type[ReportObject]) -> list[Any]:
     Raises:
         msgspec.ValidationError: The content of a former key is invalid.
     """
-    expected = inspect.type_info(model)
+    expected = _type_info(model)
     return [_migrated_value(document, expected) for document in documents]
+
+
+@cache
+def _type_info(model: type[ReportObject]) -> inspect.Type:
+    """Inspecting a model takes longer than migrating a report, and a List may need it for each of its reports."""
+    return inspect.type_info(model)
 
 
 def _migrated_value(value: Any, expected: inspect.Type) -> Any:
