@@ -30,6 +30,12 @@ def test_slow(row): pass
 @pytest.mark.parametrize("row", "abc")
 def test_table(row, column): pass
 
+@pytest.mark.rotates("column", "layer")
+@pytest.mark.parametrize("layer", "pq")
+@pytest.mark.parametrize("column", "xyz")
+@pytest.mark.parametrize("row", "ab")
+def test_wide(row, column, layer): pass
+
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(2))
 def test_sampled(seed): pass
@@ -39,7 +45,9 @@ def test_sampled(seed): pass
 def test_campaign(seed): pass
 """
 DEFAULT = {"regression", "slow[a]", "sampled[0]", "table[a-x]", "table[b-y]", "table[c-x]"}
+DEFAULT |= {"wide[a-x-p]", "wide[b-y-q]", "wide[a-z-p]"}
 FULL = DEFAULT | {"table[a-y]", "table[b-x]", "table[c-y]", "slow[b]", "campaign[0]"}
+FULL |= {f"wide[{row}-{column}-{layer}]" for row in "ab" for column in "xyz" for layer in "pq"}
 
 
 def run_module(folder, options, **environment):

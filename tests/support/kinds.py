@@ -13,7 +13,7 @@ MARKERS = (
     "needs(*programs): is skipped without these programs, or fails with CI=true; 'a or b' accepts either",
     "campaign: searches generated inputs for unknown faults; runs with --full, on a sample of its `seed` values",
     "slow(*ids): takes long, so without --full, only the cases run whose ids start like these",
-    "rotates(name): without --full, each row of the table runs with one value of this parameter, in turn",
+    "rotates(*names): without --full, the rows of the table take turns with the values of these parameters",
     "sampled: a regression test that runs a sample of its `seed` values",
     "later_seed: a case that runs only with --all-seeds",
 )
@@ -64,18 +64,28 @@ def _needs_full_run(item):
 
 
 def _out_of_turn(items):
-    """Each row keeps the value that has run least often, so that every value runs if the rows are enough."""
-    rows = defaultdict(dict)
+    rows_by_function = defaultdict(lambda: defaultdict(dict))
     for item in items:
         if marker := item.get_closest_marker("rotates"):
             others = {name: repr(value) for name, value in item.callspec.params.items()}
-            value = others.pop(*marker.args)
-            rows[item.function, *others.values()][item.function, value] = item
-    turns = Counter()
-    for cases in rows.values():
-        chosen = min(cases, key=turns.__getitem__)
-        turns[chosen] += 1
-        yield from (case for key, case in cases.items() if key != chosen)
+            values = tuple((name, others.pop(name)) for name in marker.args)
+            rows_by_function[item.function][tuple(others.values())][values] = item
+    for rows in rows_by_function.values():
+        chosen = set(_in_turn(rows.values()))
+        yield from (case for row in rows.values() for case in row.values() if case not in chosen)
+
+
+def _in_turn(rows):
+    """Give each row the values that have run least often. If a value is left over, go through the rows again."""
+    turns = Counter({value: 0 for row in rows for values in row for value in values})
+    is_first_round = True
+    while not all(turns.values()):
+        for row in rows:
+            values = min(row, key=lambda values: sorted(turns[value] for value in values))
+            if is_first_round or not all(turns[value] for value in values):
+                turns.update(values)
+                yield row[values]
+        is_first_round = False
 
 
 def _later_seeds(items):
