@@ -124,11 +124,10 @@ def sample(request):
     return lambda items: list(items)[:: 1 if request.config.getoption("--all-seeds") else kinds.SAMPLE_DIVISOR]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def without_fixes():
-    """Skip the search for fixes in the rest of a module whose tests read only verdicts and placements."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("kschedctl.diagnosis.advice.trials._MAX_RUNS", 0)
+    """Run each command in this process as with `--no-fixes`, for a test that reads no fix and no step."""
+    with cli.without_fixes():
         yield
 
 

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from commands import main
+from commands import inputs, main
 from commands.errors import run_guarded
 from commands.output import ReportedAnswers
 from commands.program import root_command
@@ -52,6 +52,12 @@ def without_timed_progress():
     return patch.multiple(
         "commands.progress", _CPU_SECONDS_BEFORE_BARS=0, _CPU_SECONDS_BEFORE_LINES=0, _SECONDS_BETWEEN_LINES=0
     )
+
+
+def without_fixes():
+    """Return a context in which every command acts as with `--no-fixes`."""
+    build_options = inputs.SchedulingOptions
+    return patch.object(inputs, "SchedulingOptions", lambda **fields: build_options(**fields | {"fixes": False}))
 
 
 def run(*arguments: str, exit_codes=None) -> Result:

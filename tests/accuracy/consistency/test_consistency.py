@@ -16,10 +16,11 @@ SEEDS = [*range(16), 36, 37, 57, 66, 95, 123, 130, 187, 287, 683, 1427, 11039, 1
 
 
 @pytest.fixture(scope="module")
-def tallies(without_fixes):
+def tallies():
     campaign = Campaign()
-    for seed in SEEDS:
-        campaign.check(seed)
+    with cli.without_fixes():
+        for seed in SEEDS:
+            campaign.check(seed)
     return campaign.tallies
 
 
@@ -55,6 +56,7 @@ def test_sample_seeds_cover_every_cluster_feature():
     }
 
 
+@pytest.mark.usefixtures("without_fixes")
 def test_printed_commands_reproduce_a_disagreement(tmp_path, monkeypatch):
     def different_questions(case):
         drain_all = case.run("drain", "*", "-c", "cluster.json")

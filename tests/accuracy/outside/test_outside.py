@@ -19,9 +19,9 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _run_in_this_process(without_fixes):
+def _run_in_this_process():
     """Avoid starting an interpreter for each command. The checker still sees only the printed report."""
-    with pytest.MonkeyPatch.context() as patch:
+    with pytest.MonkeyPatch.context() as patch, cli.without_fixes():
         patch.setenv("KUBECONFIG", "/nowhere")
         patch.setattr(f"{__package__}.campaign._said", lambda arguments: cli.run(*arguments).report)
         yield
