@@ -29,7 +29,9 @@ def write_files(**files) -> None:
     assert Path.cwd() != ROOT, "use the in_tmp_path fixture, or the files end up in the repository"
     for name, content in files.items():
         document = as_list(content) if isinstance(content, list) else content
-        Path(f"{name}.json").write_text(json.dumps(document))
+        path = Path(f"{name}.json")
+        path.unlink(missing_ok=True)  # on ext4, overwriting a file waits for the disk
+        path.write_text(json.dumps(document))
 
 
 def input_options(cluster, release=(), **files) -> list[str]:
