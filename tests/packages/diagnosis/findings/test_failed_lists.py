@@ -128,18 +128,27 @@ def test_every_kind_has_a_role_and_a_case():
     assert set().union(*(needed for _, needed in (HEALTHY | REFERENCES).values())) == set(OPTIONAL_KINDS)
 
 
-@pytest.mark.parametrize("check_id", CASES)
-def test_no_failed_list_changes_a_verdict_unnoticed(check_id):
-    for name, (_, case) in CASES[check_id].items():
-        with failing_lists() as loaded_types:
-            verdict = case.report()["verdict"]
-        for kind in (kind for kind in OPTIONAL_KINDS if kind.type in loaded_types):
-            with failing_lists(kind), case.environment():
-                result = cli.run(*case.arguments, "--no-fixes", "-o", "json", exit_codes=(0, 1, 2))
-            if not result.stdout:  # the question names such an object
-                assert "not found" in result.stderr
-            elif result.report["verdict"] != verdict:
-                assert kind.resource in doubts(result.report), name
+def cases_of_checks():
+    """The default run has the first blocker and the first doubt of each check, which a failed list could hide."""
+    for check_id, table in CASES.items():
+        seen = {"note"}
+        for name, (weights, case) in table.items():
+            marks = pytest.mark.slow if seen.issuperset(weights) else ()
+            seen.update(weights)
+            yield pytest.param(case, id=f"{check_id}: {name}", marks=marks)
+
+
+@pytest.mark.parametrize("case", list(cases_of_checks()))
+def test_no_failed_list_changes_a_verdict_unnoticed(case):
+    with failing_lists() as loaded_types:
+        verdict = case.report()["verdict"]
+    for kind in (kind for kind in OPTIONAL_KINDS if kind.type in loaded_types):
+        with failing_lists(kind), case.environment():
+            result = cli.run(*case.arguments, "--no-fixes", "-o", "json", exit_codes=(0, 1, 2))
+        if not result.stdout:  # the question names such an object
+            assert "not found" in result.stderr
+        elif result.report["verdict"] != verdict:
+            assert kind.resource in doubts(result.report)
 
 
 def test_snapshot_diff_does_not_compare_a_failed_list():
