@@ -71,6 +71,7 @@ def test_additions_keep_the_screens_of_a_recorded_problem(problem):
 @law(seeds=4, quick=1)
 @pytest.mark.parametrize("addition", ADDITIONS)
 @pytest.mark.parametrize("name", GENERATED_QUESTIONS)
+@pytest.mark.rotates("name")
 def test_addition_keeps_the_screen_of_a_generated_cluster(trial, name, addition):
     assume(addition != "node" or "daemon-set" not in trial.cluster.features)  # its pods tolerate every taint
     question = f"{GENERATED_QUESTIONS[name]} {trial.autoscale * (name != 'check')} -c cluster.json {ONE_ORDER}"

@@ -50,6 +50,7 @@ def with_entries(command: str, entries: list[dict]) -> str:
 
 @law(seeds=25, quick=2)
 @questions
+@pytest.mark.rotates("trial")
 def test_no_step_adds_nodes_without_clearing_a_cause(trial, question):
     command = failing_command(trial, question)
     report = run(f"{command} -o json").report
@@ -92,6 +93,7 @@ def entries_of(script: str) -> list[dict]:
 
 @law(seeds=25, quick=2)
 @questions
+@pytest.mark.rotates("trial")
 def test_first_step_as_printed_clears_the_cause_that_it_names(trial, question):
     command = failing_command(trial, question)
     report = run(f"{command} -o json").report

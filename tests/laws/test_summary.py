@@ -66,6 +66,7 @@ def test_screen_shows_a_prefix_of_the_steps_in_the_summary(trial, name):
 
 @law(seeds=6, quick=2)
 @pytest.mark.parametrize("name", ["simulate", "gate", "drain"])
+@pytest.mark.rotates("trial")
 def test_fix_that_is_saved_is_the_first_tested_step(trial, name):
     answer = run(f"{command_line(f'{ALL_QUESTIONS[name]} {trial.autoscale}', *trial.some_changes(2))} -o json")
     assume(answer.verdict != "error" and answer.report["fixes"])

@@ -50,6 +50,7 @@ def pending(name, spec, age, namespace=m.NAMESPACE):
 @pytest.mark.parametrize("command", ["explain", "simulate", "preempt"])
 @pytest.mark.parametrize("age", [21, 300, 3 * DAY])
 @pytest.mark.parametrize("older", ["aaa", "zzz"])
+@pytest.mark.rotates("command")
 def test_newest_cause_is_in_the_headline_and_the_others_have_rows(command, age, older):
     screen = lawful_screen(f"{command} --no-fixes", [*NODES, pending(older, TYPO, age), pending("new", HUGE, 20)])
 

@@ -46,6 +46,7 @@ def plugin(request):
 
 
 @pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.rotates("kind")
 def test_toy_plugin_stops_every_question(in_tmp_path, plugin, kind):
     stops = Need.POD if plugin is toy_plugin.NoNewPods else ~Need.NOTHING
     names = write_inputs("healthy", kind, in_tmp_path)

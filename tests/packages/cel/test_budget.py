@@ -36,6 +36,7 @@ def binding(first, count, step="{0}+{0}"):
     ],
 )
 @pytest.mark.parametrize("context", ["{}", "{} || true", "!({} && false)", "[1, 2].exists(i, i == 2 || {})"])
+@pytest.mark.rotates("context")
 def test_expensive_list_function_stops_at_the_cost_limit(expression, context):
     with max_calls(100_000 if ".map(" in expression else 5_000):
         assert DeviceSelectors().matches(context.format(expression), GPU) == CelProblem("runtime", COST_LIMIT_EXCEEDED)

@@ -101,7 +101,7 @@ def test_passing_scenario_does_not_get_the_fix_of_a_failing_one(render):
 
 def test_scenario_that_cannot_run_is_a_junit_error(run, tmp_path):
     path = scenario(tmp_path, changes=[{"drain": "w99"}])
-    done = run("gate", path, FAILING, *CLUSTER, "-o", "junit")
+    done = run("gate", path, FAILING, *CLUSTER, "--no-fixes", "--orders", "1", "-o", "junit")
 
     assert done.code == 2
     broken, other = junitparser.JUnitXml.fromstring(done.out.encode())
@@ -281,7 +281,7 @@ def test_invalid_arguments_exit_2_with_message(run, arguments, message):
 
 
 def test_unloadable_cluster_is_an_error_for_that_scenario_only(run, tmp_path):
-    result = run("gate", scenario(tmp_path, cluster="nothing.yaml"), FAILING)
+    result = run("gate", scenario(tmp_path, cluster="nothing.yaml"), FAILING, "--no-fixes", "--orders", "1")
 
     assert result.code == 2
     assert re.findall(r"  (failed|error)\b", result.out) == ["error", "failed"]
@@ -292,7 +292,7 @@ def test_unloadable_cluster_is_an_error_for_that_scenario_only(run, tmp_path):
 
 def test_survives_expectation_checks_loss_of_two_nodes(run, tmp_path):
     path = scenario(tmp_path, expectations={"survives": {"nodes": 2}})
-    report = read_report(run("gate", path, *CLUSTER, "-o", "json").out)
+    report = read_report(run("gate", path, *CLUSTER, "--no-fixes", "-o", "json").out)
 
     ((expectation,),) = (s["expectations"] for s in report["scenarios"])
     lost = [finding["message"].split(",")[0] for finding in expectation["findings"]]

@@ -48,6 +48,7 @@ def test_invalid_snapshot_timestamp_is_rejected(run, verb, field, value, message
 @pytest.mark.parametrize("verb", [INFO, ASK], ids=["info", "explain"])
 @pytest.mark.parametrize("old", [b"Ready", b"prod", b"worker-1", b"takenAt", b"2026", b'"template": 0', b'"name"'])
 @pytest.mark.parametrize("new", [b"\xff", b"\xed\xa0\x80", b"1e999", b"\x00", b'"', b"\\ud800"])
+@pytest.mark.rotates("verb")
 def test_corrupt_snapshot_bytes_cause_no_internal_error(run, verb, old, new):
     text = json.dumps(SHOP).encode()
     Path("s.json").write_bytes(text.replace(old, new, 1))

@@ -103,6 +103,7 @@ def schema(package, *path):
 
 @pytest.mark.parametrize("name", RUNS)
 @pytest.mark.parametrize("output", ["json", "yaml"])
+@pytest.mark.rotates("output")
 def test_every_report_matches_its_schema(run, name, output):
     kind, *arguments = RUNS[name]
     arguments += ["--orders", "1"] if arguments[0] in ("simulate", "drain", "compare", "plan", "sweep", "gate") else []

@@ -56,6 +56,7 @@ def cluster(tmp_path, monkeypatch):
         (STATIC_POD, f"pod/{STATIC_POD}"),
     ],
 )
+@pytest.mark.rotates("command")
 def test_short_and_full_pod_references_are_equivalent(run, command, short, full):
     result = run(command, *short.split(), *CLUSTER)
     assert result.code == 0

@@ -192,6 +192,12 @@ def originals(tmp_path_factory):
 
 
 @pytest.fixture
+def key(command, flag):
+    """The key of a test that has its two parts as parameters."""
+    return command, flag
+
+
+@pytest.fixture
 def workspace(originals, tmp_path, monkeypatch, key):
     if key[1] == "--values":
         require("helm")
@@ -265,9 +271,11 @@ def test_overwrite_guard_knows_every_path():
     assert {flag for _, flag in WRITERS} == OUTPUT_OPTIONS.keys()
 
 
-@pytest.mark.parametrize("key", READERS, ids=" ".join)
-def test_unreadable_input_is_an_error_that_names_it(refusal_faults, key):
-    use = READERS[key]
+@pytest.mark.parametrize(
+    ("command", "flag", "use"), [pytest.param(*key, use, id=" ".join(key)) for key, use in READERS.items()]
+)
+@pytest.mark.rotates("command")
+def test_unreadable_input_is_an_error_that_names_it(refusal_faults, key, use):
     faults = []
     exit_codes = (1, 2) if key == ("config validate", "file") else (2,)  # an invalid file is its no
     for path in unreadable_paths(key):

@@ -120,6 +120,7 @@ def test_random_tie_break_reports_equivalent_pods_separately(run):
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("quiet", [(), ("-q",)], ids=["whole", "quiet"])
 @pytest.mark.parametrize("output", ["json", "yaml"])
+@pytest.mark.rotates("output")
 def test_reports_match_their_schemas(run, verb, quiet, output):
     result = run(verb, "-o", output, *quiet, "-c", write_yaml("cluster.yaml", MIXED))
     name = {"explain": "explanation", "preempt": "preemption"}[verb]

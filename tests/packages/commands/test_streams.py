@@ -19,7 +19,7 @@ COMMANDS = {
     "simulate": ("simulate", "fixtures/quickstart/trainer.yaml", *QUICKSTART),
     "drain": ("drain", "worker-1", *QUICKSTART),
     "capacity": ("capacity", "fixtures/quickstart/pod.yaml", *QUICKSTART),
-    "gate": ("gate", "fixtures/release-shop/room.yaml"),
+    "gate": ("gate", "-f", "fixtures/quickstart/pod.yaml", *QUICKSTART),
     "conformance": ("conformance", GOLDEN),
     "emit": ("conformance", "--emit", GOLDEN),
     "config view": ("config", "view"),

@@ -189,6 +189,7 @@ def test_open_flag_requires_html_output(run, command):
 
 @pytest.mark.parametrize("saved_as", ["json", "yaml", "html"])
 @pytest.mark.parametrize("pod_count", [0, 2])
+@pytest.mark.rotates("saved_as")
 def test_list_opens_whole(run, in_tmp_path, saved_as, pod_count):
     pods = [m.pod(f"pending-{i}", m.pod_spec(3000 + i)) for i in range(pod_count)]
     pods += [m.pod("running", m.pod_spec(3000, nodeName="a"))] if pods else []

@@ -211,6 +211,7 @@ SET_FILES = {
         ("./<< inputs.other >>", "Makefile", False),
     ],
 )
+@pytest.mark.rotates("as_text")
 def test_resource_set_is_doubted_if_its_path_leads_to_the_change(path, changed, is_doubted, as_text):
     write_pull_request(SET_FILES | {"root/set.yaml": resource_set(path, as_text=as_text)}, {changed: LARGE})
 

@@ -73,6 +73,7 @@ def _in_empty_directory(tmp_path, monkeypatch):
     "command",
     ["drain a1", "simulate --scale shop/deploy/web=2", "capacity deploy/web -n shop", "explain pod/{} -n shop"],
 )
+@pytest.mark.rotates("command")
 def test_refusal_is_a_no_unless_it_is_accepted(command, rule):
     fields, refusing, healthy = RULES[rule]
     cluster = [*NODES, *app("web", "a1", pod=fields)]

@@ -34,6 +34,7 @@ def ask(objects, hard, spec=TEMPLATE, command="gate", cpu=4000):
         ("600m", 700, "2400m", "yes"),
     ],
 )
+@pytest.mark.rotates("entry")
 def test_pods_count_with_what_was_added(entry, recorded, new_cpu, hard, verdict):
     assert ask(refused(recorded, entry=entry), {entry: hard}, m.pod_spec(new_cpu))["verdict"] == verdict
 

@@ -168,6 +168,7 @@ def test_autoscale_flag_without_an_autoscaler_is_a_caveat(ask):
     assert "no-autoscaler" in counting_caveats(report)
 
 
+@pytest.mark.usefixtures("without_fixes")
 def test_replicas_beyond_the_pod_limits_of_current_nodes_are_created(ask, cluster):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=cluster(spare=1), web=web(225, 0))
     assert (code, report["placed"]) == (1, 219)
@@ -203,6 +204,8 @@ def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
 
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
+@pytest.mark.usefixtures("without_fixes")
+@pytest.mark.rotates("autoscale")
 def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, cluster, autoscale, spare, maximum, code):
     scenario = own("Scenario", manifests=["web.json"], autoscale=autoscale, expectations={"maxNewNodes": maximum})
     assert ask("gate s.json", s=scenario, cluster=cluster(spare), web=web(8))[0] == code

@@ -99,6 +99,7 @@ def test_eks_is_detected_if_karpenter_owns_every_node(ask):
 
 @pytest.mark.parametrize(("on", "code"), [("a", 1), ("b", 0), ("ab", 0)])
 @pytest.mark.parametrize("image", [KARPENTER, "registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1"])
+@pytest.mark.usefixtures("without_fixes")
 def test_autoscaler_cannot_add_a_node_when_its_only_pod_is_evicted(ask, image, on, code):
     full = running("ab", "base", template={"containers": [container(cpu="3500m")]})
     objects = (
@@ -134,6 +135,7 @@ def test_reapplying_a_not_ready_node_pool_is_a_caveat(ask):
 
 
 @pytest.mark.parametrize(("limit", "has_caveat"), [(2, False), (3, True), (5, False)])
+@pytest.mark.usefixtures("without_fixes")
 def test_possible_overshoot_of_the_node_pool_node_limit_is_a_caveat(ask, limit, has_caveat):
     _, report = ask(SIMULATE, c=cluster(pool(limits={"nodes": limit})), r=[web(9)])
     assert ("limits.nodes" in warnings(report)) == has_caveat
@@ -163,6 +165,7 @@ def test_ec2_types_cannot_be_matched_with_redacted_node_pools(ask):
         (pool(), 2),
     ],
 )
+@pytest.mark.usefixtures("without_fixes")
 def test_surge_stays_within_what_the_node_pool_can_launch(ask, node_pool, surge):
     code, report = ask(f"{UPGRADE} --max-surge 2", c=cluster(node_pool))
     assert (code, report["upgrade"]["pools"][0]["maxSurge"]) == (int(not surge), surge)
@@ -207,6 +210,7 @@ DRIFT = {
 
 
 @pytest.mark.parametrize(("objects", "step", "has_caveat"), DRIFT.values(), ids=DRIFT)
+@pytest.mark.usefixtures("without_fixes")
 def test_upgrade_fails_if_karpenter_never_replaces_a_node(ask, objects, step, has_caveat):
     code, report = ask(UPGRADE, c=objects)
     assert (code, report["upgrade"]["blockedStep"]) == (int(bool(step)), step)

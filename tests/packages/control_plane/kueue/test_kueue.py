@@ -110,6 +110,7 @@ def test_each_kind_is_admitted_in_its_own_units(ask, release, scheduled, held):
         (cluster(q.local_queue("default")), q.job(cpu=5000, queue=None), "kueue-exceeds-maximum"),
     ],
 )
+@pytest.mark.usefixtures("without_fixes")
 def test_all_commands_agree_on_why_a_job_is_held(ask, objects, release, code):
     exit_code, report = ask(SIMULATE, cluster=objects, release=release, gate=scenario({"schedulable": "manifests"}))
     assert (exit_code, set(holds(report))) == (1, {code})

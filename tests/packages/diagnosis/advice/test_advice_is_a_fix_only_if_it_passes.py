@@ -91,6 +91,7 @@ WRONG_MANIFESTS = {
 
 @commands
 @pytest.mark.parametrize(("manifest", "expected"), WRONG_MANIFESTS.values(), ids=WRONG_MANIFESTS)
+@pytest.mark.rotates("command")
 def test_wrong_manifest_gets_the_edits_that_pass(command, manifest, expected):
     assert list(map(edits, passing_fixes(Case(command, NODES, [manifest])))) == expected
 
@@ -295,6 +296,7 @@ NARROW_POOLS = {
 
 @commands
 @pytest.mark.parametrize(("requirement", "workload", "expected"), NARROW_POOLS.values(), ids=NARROW_POOLS)
+@pytest.mark.rotates("command")
 def test_node_pool_is_widened_only_if_that_helps_and_spares_its_other_pods(command, requirement, workload, expected):
     fixes = passing_fixes(karpenter_case(command, requirement, workload))
 

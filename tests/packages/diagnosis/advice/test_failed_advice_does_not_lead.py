@@ -261,6 +261,7 @@ def test_advice_that_passes_is_marked_as_tested(build, command):
 
 
 @rows(WORKAROUNDS)
+@pytest.mark.rotates("command")
 def test_workaround_is_offered_last_and_only_if_it_passes(build, command):
     case = build(command, fits=True)
     report = case.run().report

@@ -95,6 +95,7 @@ def in_pool(name, zone, pool, year, **fields):
 
 @COMMANDS
 @pytest.mark.parametrize(("green_year", "kind"), [(2025, "new-node"), (2023, "uncordon")])
+@pytest.mark.rotates("command")
 def test_a_cordoned_pool_is_avoided_only_if_a_newer_one_replaces_it(ask, command, green_year, kind):
     blue = [in_pool(f"blue-{zone}", zone, "blue", 2024, cordoned=True) for zone in "ac"]
     cluster = [*blue, in_pool("green-a", "a", "green", green_year), *bound_claim("c")]

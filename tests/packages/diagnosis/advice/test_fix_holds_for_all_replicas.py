@@ -404,6 +404,7 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
         ([with_gpu(m.node("a")), *deployed("db", 4000, "a")], m.pod_spec(2000), " 2 cpu "),
     ],
 )
+@pytest.mark.rotates("command")
 def test_next_step_advice_is_shown_if_no_safe_fix_exists(shown, command, cluster, spec, step):
     output = shown(command, cluster, m.pod("p", spec))
     assert "tested" not in output

@@ -106,6 +106,7 @@ NEIGHBORS = {
 
 @pytest.mark.parametrize("neighbors", NEIGHBORS.values(), ids=NEIGHBORS)
 @pytest.mark.parametrize("command", ["explain -A", "check", "simulate"])
+@pytest.mark.rotates("command")
 def test_candidate_without_a_patch_is_shown_but_not_saved(command, neighbors):
     cluster = [m.node("a1"), m.node("a2"), *with_pending_pod("api", {}, MISTYPED), *neighbors]
 

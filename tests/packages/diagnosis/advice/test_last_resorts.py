@@ -74,6 +74,7 @@ def test_request_that_defaults_to_a_limit_is_set(command):
 
 @commands
 @pytest.mark.parametrize(("cpu", "agent_cpu", "node_cpu"), [(5000, 100, "8"), (7950, 100, "16"), (3950, 100, "8")])
+@pytest.mark.rotates("command")
 def test_larger_nodes_hold_the_pod_beside_their_daemon_set_pods(command, cpu, agent_cpu, node_cpu):
     agent = m.workload("DaemonSet", "agent", m.pod_spec(agent_cpu))
     cluster = [s.node("a1"), agent, s.pod("agent-1", agent, on="a1", spec=m.pod_spec(agent_cpu))]

@@ -89,6 +89,7 @@ def requests_of_library(report):
 
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("strategy", ["Recreate", "RollingUpdate"])
+@pytest.mark.rotates("command")
 def test_blamed_neighbor_gives_up_only_what_is_missing(command, strategy):
     web = m.deployment("web", 1, m.pod_spec(1500, **ON_A1))
     case = question(command, [*NODES, *library(strategy={"type": strategy})], web)

@@ -90,6 +90,7 @@ def test_control_plane_is_used_by_a_workload_that_belongs_there(command, reason)
     ],
     ids=["setting", "setting at the cost of an outage", "room"],
 )
+@pytest.mark.rotates("command")
 def test_node_leads_only_for_room_and_an_innocent_change_is_not_undone(command, fields, nodes, kinds):
     live = patched(web(len(nodes), **fields), spec={"template": {"spec": {"dnsPolicy": "ClusterFirst"}}})
     release = web(len(nodes), **fields, initContainers=[{"name": "setup", "image": "example.com/setup:1"}])

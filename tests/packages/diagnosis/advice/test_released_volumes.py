@@ -45,6 +45,7 @@ def changed(fix):
     [[CLAIM], [VOLUME, CLAIM], [patched(CLAIM, spec={"volumeName": "share"})]],
     ids=["claim", "claim and volume", "named volume"],
 )
+@pytest.mark.rotates("command")
 def test_recreated_claim_finds_its_volume_released(command, uid, release):
     case = Case(f"{command} --delete shop/pvc/data", bound(uid=uid), [*release, WEB])
 

@@ -268,6 +268,7 @@ def extra(**requests):
         ({"initContainers": extra(cpu="3")}, "request"),
     ],
 )
+@pytest.mark.rotates("command")
 def test_changed_field_is_repaired_before_a_node_is_added(command, fields, kind):
     first, *others = fixes_of(command, CLUSTER, m.deployment("web", 2, m.pod_spec(250, **fields)))
 

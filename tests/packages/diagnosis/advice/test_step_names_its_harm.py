@@ -316,6 +316,7 @@ def priority_fixes(report):
         ([m.priority_class("top", 3000), m.priority_class("high", 2000)], "high"),
     ],
 )
+@pytest.mark.rotates("command")
 def test_higher_priority_is_an_alternative(command, classes, name):
     cluster = [*preempted(), *classes]
     report = Case(command, cluster).run().report

@@ -210,6 +210,7 @@ def defined(kind, name):
 
 @pytest.mark.parametrize("kind", REFERENCES)
 @pytest.mark.parametrize("name", ["shop-front-bsae", "sf-base", "shop-front-base-7h8k9"])
+@pytest.mark.rotates("kind")
 def test_reference_is_pointed_at_the_near_name_in_the_release(kind, name):
     release = [defined(kind, name), web(**REFERENCES[kind]("shop-front-base"))]
 

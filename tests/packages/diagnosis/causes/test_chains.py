@@ -287,6 +287,7 @@ def assert_blames_root(entry, path):
 
 @pytest.mark.parametrize("command", ["explain", BY_NAME, "simulate", "check"])
 @pytest.mark.parametrize("conflict", CONFLICTS)
+@pytest.mark.rotates("command")
 def test_recorded_preemption_names_the_preemptor(conflict, command):
     preemptor_spec, spec, path = CONFLICTS[conflict]
 

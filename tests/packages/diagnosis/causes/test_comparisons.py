@@ -253,6 +253,7 @@ def first_fields(report):
 
 @pytest.mark.parametrize("case", CASES)
 @pytest.mark.parametrize("command", ["gate", "explain"])
+@pytest.mark.rotates("command")
 def test_both_sides_are_named(report_for, command, case):
     cluster, workload, expected = CASES[case]
 

@@ -63,6 +63,7 @@ def test_snapshot_keeps_why_a_kubelet_is_not_ready(tmp_path):
         ("efs.csi.aws.com", [p.new_claim(**SHARED)], "yes"),
     ],
 )
+@pytest.mark.rotates("command")
 def test_refused_pvc_needs_an_existing_pv(command, mode, provisioner, objects, verdict):
     cluster = [obj for obj in s.BASE if obj["kind"] != "StorageClass"]
 

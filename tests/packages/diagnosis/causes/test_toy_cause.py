@@ -43,6 +43,7 @@ def test_cause_and_verified_fix_are_in_every_report(command):
 
 @pytest.mark.parametrize("output", ["table", "markdown", "html"])
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "gate"])
+@pytest.mark.rotates("command")
 def test_every_format_shows_its_facts_and_fix(command, output):
     text = " ".join(run(command, *inputs("tin"), flags=("-o", output)).stdout.lower().split())
 

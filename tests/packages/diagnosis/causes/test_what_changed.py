@@ -41,6 +41,7 @@ SLIPS = {
 
 @pytest.mark.parametrize("command", ["gate -f r.json", "simulate -f r.json", "explain", "preempt"])
 @pytest.mark.parametrize(("old", "new", "node", "path"), SLIPS.values(), ids=SLIPS)
+@pytest.mark.rotates("command")
 def test_slip_is_named_and_reverted_before_and_after_the_release(report_for, command, old, new, node, path):
     cluster = running(old, node) if "-f" in command else rolling_out(old, new, node)
     report = report_for(command, cluster, [m.deployment("web", 1, new)])

@@ -72,6 +72,7 @@ def weights(report, code):
 
 
 @pytest.mark.parametrize("code", BLOCKERS)
+@pytest.mark.rotates("command")
 def test_blocker_is_a_no_until_it_is_accepted(run_given, report_of, command, code):
     failing = BLOCKERS[code][0]
     exit_code, report = report_of(command, failing)
@@ -86,6 +87,7 @@ def test_blocker_is_a_no_until_it_is_accepted(run_given, report_of, command, cod
 
 
 @pytest.mark.parametrize("code", BLOCKERS)
+@pytest.mark.rotates("command")
 def test_healthy_twin_passes_for_certain(report_of, command, code):
     exit_code, report = report_of(command, BLOCKERS[code][1])
     assert (exit_code, report["verdict"], weights(report, code)) == (0, "yes", set())

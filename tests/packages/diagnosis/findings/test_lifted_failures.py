@@ -43,6 +43,7 @@ def is_doubted(cluster, fix, command="simulate"):
         (NO_ACCOUNT, *(m.manifest("v1", "ServiceAccount", "app", name) for name in ("shop", "other"))),
     ],
 )
+@pytest.mark.rotates("command")
 def test_refusal_ends_only_with_what_it_names(command, message, fix, other_change):
     cluster = [*s.deployment("web", 2, failure=message), webhook(), namespace({})]
     web = m.deployment("web", 2, s.SPEC)

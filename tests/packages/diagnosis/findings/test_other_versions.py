@@ -98,6 +98,7 @@ def outcome(command, version, cluster, release=(), **files):
 
 @pytest.mark.parametrize("version", ["1.31", "1.32", "v1.33.5-eks-113cf36"])
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain", "capacity"])
+@pytest.mark.rotates("version")
 def test_only_a_release_that_uses_a_difference_is_uncertain(command, version):
     assert outcome(command, version, CLUSTER, [deployment("web", 2)]) == (0, 0)
     assert outcome(command, version, CLUSTER, [deployment("web", 2, "99")]) == (1, 0)

@@ -45,6 +45,7 @@ def tainted(name, taint):
         (tainted("b1", {"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}), {}, False),
     ],
 )
+@pytest.mark.rotates("question")
 def test_release_reports_nodes_that_a_daemon_set_may_miss(run_on, question, node, fields, is_reported):
     code, report = report_of(run_on, question, [*BASE, node], [PROBE, m.workload("DaemonSet", "agent", SPEC | fields)])
     assert (code, objects_of(report, "daemonset-skips-nodes")) == (0, [["agent"]] * is_reported)

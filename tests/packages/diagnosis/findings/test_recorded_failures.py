@@ -102,6 +102,7 @@ def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, c
 
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize("name", HEALTHY)
+@pytest.mark.rotates("command")
 def test_prediction_outside_its_scope_passes(run_on, command, name):
     objects, manifest = HEALTHY[name]
     code, out = run_on(command, [*BASE, *objects], [manifest], "-o", "json")
@@ -171,6 +172,7 @@ def launching(reason):
         ("karpenter", [launching("AwaitingReconciliation")], False),
     ],
 )
+@pytest.mark.usefixtures("without_fixes")
 def test_any_warning_about_new_nodes_counts(run_on, autoscaler, records, is_unknown):
     objects = [obj for obj in yaml.safe_load_all((FIXTURES / f"{autoscaler}.yaml").read_text()) if obj]
     clock = s.node("clock", tainted=True)
@@ -201,6 +203,8 @@ def test_attached_volume_is_recognized_in_any_wording(prefix):
         ("karpenter", [s.event(CLAIM, "InsufficientCapacityError", age=45), s.event(WAITING, "Other")], False),
     ],
 )
+@pytest.mark.usefixtures("without_fixes")
+@pytest.mark.rotates("command")
 def test_pool_that_the_autoscaler_did_not_grow(run_on, command, autoscaler, records, is_unknown):
     objects = [obj for obj in yaml.safe_load_all((FIXTURES / f"{autoscaler}.yaml").read_text()) if obj]
     large = m.deployment("large", 9, LARGE)

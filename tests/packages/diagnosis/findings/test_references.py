@@ -76,6 +76,7 @@ def test_required_references(spec, expected):
 
 
 @pytest.mark.parametrize("kind", LISTED_KINDS)
+@pytest.mark.rotates("kind")
 def test_listed_kind_blocks_in_every_command(strict_outcome, command, kind):
     assert strict_outcome(LISTS, [api(kind)], command=command) == BLOCKED
     assert strict_outcome([*LISTS, named(kind)], [api(kind)], command=command) == PASSES
@@ -184,6 +185,7 @@ def test_replacement_needs_what_was_deleted(strict_outcome, kind, question):
 
 
 @pytest.mark.parametrize("kind", LISTED_KINDS)
+@pytest.mark.rotates("kind")
 def test_release_repairs_a_live_workload(strict_outcome, command, kind):
     cluster = [*web(NEEDS[kind]), *LISTS]
     assert strict_outcome(cluster, [m.deployment("web", 2, NEEDS[kind]), named(kind)], command=command)[1] == set()

@@ -41,6 +41,7 @@ def test_list_of_names_has_the_command_on_stderr():
 
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
 @pytest.mark.parametrize("command", QUESTIONS)
+@pytest.mark.rotates("output")
 def test_every_screen_has_the_command(command, output):
     screen = cli.ask(command, NARROW, QUESTIONS[command], "--no-fixes", "-o", output).stdout
 

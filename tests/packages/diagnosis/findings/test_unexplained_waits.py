@@ -82,6 +82,7 @@ TWINS = {
 
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize("name", TWINS)
+@pytest.mark.rotates("command")
 def test_only_the_healthy_twin_passes(name, command):
     build, healthy, stuck, verdict = TWINS[name]
     assert Case(command, [*NODES, *build(healthy)]).run().exit_code == 0

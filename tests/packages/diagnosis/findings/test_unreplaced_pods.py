@@ -69,6 +69,7 @@ def result_of(run_on, *arguments, **options):
     "make_spec", [lambda v: with_port(100, v), lambda v: spec(3000, v)], ids=["host port", "capacity"]
 )
 @pytest.mark.parametrize("fix", ["none", "no surge", "other strategy", "template", "rollback", "both"])
+@pytest.mark.rotates("make_spec")
 def test_fix_in_the_middle_of_a_stuck_surge(run_on, kind, make_spec, fix):
     manifest = {
         "none": workload(kind, make_spec(2), SURGE),

@@ -59,6 +59,7 @@ def taint_patch(name):
         pytest.param([{"cordon": "n1"}, {"taint": f"n2 {HOLD}"}], id="untainted member is cordoned"),
     ],
 )
+@pytest.mark.rotates("command")
 def test_group_does_not_grow_for_a_pod_that_its_members_reject(gets_node, command, changes):
     assert not gets_node(command, changes, nodeSelector=SSD)
 

@@ -321,6 +321,7 @@ def test_patched_nodes_give_the_same_decisions_as_a_rebuilt_cluster(
 
 @pytest.mark.parametrize("patch", sorted(PATCHES))
 @pytest.mark.parametrize("how", ["reused", "in full"])
+@pytest.mark.rotates("how")
 def test_every_kind_of_node_patch_invalidates_cached_decisions(how: str, patch: str) -> None:
     """Results cached with a patch are not used without it, and vice versa, for every kind of pod.
 

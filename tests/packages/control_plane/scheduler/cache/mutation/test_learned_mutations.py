@@ -193,6 +193,7 @@ def test_request_overridden_by_a_webhook_is_not_lowered_as_a_fix(ask, actual, of
 
 @pytest.mark.parametrize(("objects", "fit"), [(running(containers=CUSTOM), 9), (RAISED, 3)], ids=["sidecar", "raised"])
 @pytest.mark.usefixtures("certain_answers")
+@pytest.mark.usefixtures("without_fixes")
 def test_gate_and_scale_count_injected_sidecars_and_raised_requests(ask, objects, fit):
     for replicas, code in [(fit, 0), (fit + 1, 1), (12, 1)]:
         files = {
