@@ -26,7 +26,6 @@ from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.capacity.headroom import Headroom, ReserveHeadroom
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import Utilization
-from kschedctl.whatif.cuts import Cut
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.lessons import Lessons
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
@@ -136,7 +135,6 @@ class ConsolidationResult(Struct, frozen=True):
         orders_tried: The number of removal orders tried.
         search_finished: Whether the search finished within its limit.
         unpriced_nodes: The nodes that match no type in the catalogue, and so are missing from the costs.
-        cuts: What the check of the removals has left out.
     """
 
     removals: Sequence[NodeRemoval]
@@ -153,7 +151,6 @@ class ConsolidationResult(Struct, frozen=True):
     orders_tried: int
     search_finished: bool
     unpriced_nodes: Sequence[str] = ()
-    cuts: Sequence[Cut] = ()
 
     @property
     def savings(self) -> float:
@@ -271,7 +268,6 @@ class NodeRemovals:
             lower_bound=rounds.lower_bound,
             simulation=self.simulation,
             drains=rounds.drains,
-            cuts=next(filter(None, map(check.cuts, rounds.drains)), ()),
             unscheduled_pods=unscheduled,
             failed=failure,
             session=rounds.session,

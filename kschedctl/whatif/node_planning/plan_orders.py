@@ -1,8 +1,8 @@
 """The orders of events in which a plan that drains nodes is verified, for `--shrink` and `--replace-pool` alike.
 
 In each order, the drains are simulated, and then every required loss and every restart that no proof covers. Only the
-first order includes the pools that the plan does not reach. A plan that must survive a loss gets all orders, whatever
-they cost. In a large cluster, the arrays stand in for the drains and the zone losses of the other orders.
+first order includes the pools that the plan does not reach. A plan gets all orders, whatever they cost. In a large
+cluster, the arrays stand in for the drains and the zone losses of the other orders.
 """
 
 from __future__ import annotations
@@ -28,7 +28,6 @@ from kschedctl.whatif.arrays.first_order import Bindings
 from kschedctl.whatif.arrays.moves import Moves
 from kschedctl.whatif.arrays.replicas import Replica
 from kschedctl.whatif.arrays.undecided import UndecidedError
-from kschedctl.whatif.cuts import Cut, OrderBudget
 from kschedctl.whatif.disruption.inert_pods import inert_pods
 from kschedctl.whatif.disruption.lessons import Lessons
 from kschedctl.whatif.node_planning.present_safety import zone_loss_counts_on
@@ -42,7 +41,6 @@ from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
 VERIFIED_ORDERS: Final = 12
-_CYCLES_PER_RESTART: Final = 4
 _ROLLED_PODS: Final = 1000
 """How many pods later rollouts move before the restarts are tried, over all orders."""
 _SECONDS_PER_POD: Final = 0.001
@@ -58,14 +56,11 @@ class PlanOrders:
     If it `shuffles_nodes`, they drain the nodes in other sequences.
 
     Attributes:
-        all: Those for a plan that must survive a loss.
-        affordable: Those for any other plan.
-        cuts: What `affordable` leaves out.
+        all: The orders.
     """
 
     def __init__(
         self,
-        subject: str,
         first: SimulationResult,
         nodes: Sequence[str],
         options: SchedulingOptions,
@@ -89,15 +84,11 @@ class PlanOrders:
         session = first.base_session
         count = (options.orders or VERIFIED_ORDERS) if can_repeat(session, options, first.spec) else 1
         self.all = [numbered_order(options, number) for number in range(1, count)]
-        budget = OrderBudget(options.orders)
-        size = max(len(restarts.workloads), len(session.loaded_pods) // 10, 1)
-        cycles = first.size + size * _CYCLES_PER_RESTART
-        self.affordable = self.all[: budget.take(subject, count, cycles, is_roomy=first.is_roomy) - 1]
-        self.cuts: tuple[Cut, ...] = budget.cuts
         self._with_rollouts = self.all[: _ROLLED_PODS // max(len(session.loaded_pods), 1)]
 
-    def first_problem(self, orders: Sequence[EventOrder], problem_in: Callable[[EventOrder], _T]) -> _T | None:
+    def first_problem(self, problem_in: Callable[[EventOrder], _T]) -> _T | None:
         """Return the problem of the first order that has one. One that another process finds is repeated here."""
+        orders = self.all
         problem_here = cache(problem_in)
         self._first.session.free_caches()
         session = self._first.base_session

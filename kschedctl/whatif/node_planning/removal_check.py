@@ -26,7 +26,6 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.volumes.attachments import blocked_by_volumes
 from kschedctl.whatif.changes.changes import Cordon
-from kschedctl.whatif.cuts import Cut
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain
 from kschedctl.whatif.disruption.lessons import Lessons
 from kschedctl.whatif.node_planning.limit_names import limit_names
@@ -88,13 +87,8 @@ class RemovalCheck(Struct, frozen=True):
             pending_counts[name] = pod_count(repeated.pending)
         return min(pending_counts, key=lambda name: (pending_counts[name], name in closed))
 
-    def cuts(self, drained: DrainSimulation) -> Sequence[Cut]:
-        """Return what `run` has left out for a round."""
-        return () if self.survival.is_required else self._orders(drained).cuts
-
     def _orders(self, first: DrainSimulation) -> PlanOrders:
         return PlanOrders(
-            "the plan",
             first,
             first.nodes,
             self.options,
@@ -127,13 +121,11 @@ class RemovalCheck(Struct, frozen=True):
             nodes = order.shuffled(first.nodes, str) if self.survival.is_required else first.nodes
             return problem_after(drain(first.base_session, options, nodes, one_by_one=True, spec=spec), orders)
 
-        others = orders.all if self.survival.is_required else orders.affordable
-        if _closed_nodes(first).issuperset(first.nodes):
-            others = []  # no pod moves and no free capacity goes, so they could only show today's risks
-        if (problem := problem_after(first, orders)) or not others:
+        # If no pod moves and no free capacity goes, other orders could only show today's risks.
+        if (problem := problem_after(first, orders)) or _closed_nodes(first).issuperset(first.nodes) or not orders.all:
             return problem or None
         suspect = orders.order_with_fatal_node_loss(self.survival)
-        return (suspect and simulated_problem(suspect)) or orders.first_problem(others, problem_in)
+        return (suspect and simulated_problem(suspect)) or orders.first_problem(problem_in)
 
     def _needed_nodes(self, drained: DrainSimulation, orders: PlanOrders) -> dict[str, KeepReason]:
         return self._needed_for_pods(drained, orders) or self._needed_for_restarts(drained, orders)

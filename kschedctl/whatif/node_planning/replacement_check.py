@@ -35,7 +35,6 @@ from kschedctl.simulation.workloads.replicas import scale
 from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
 from kschedctl.whatif.changes.replace_pool import ReplacePool
-from kschedctl.whatif.cuts import Cut
 from kschedctl.whatif.node_planning.estimated_risk import EstimatedRisk
 from kschedctl.whatif.node_planning.plan_orders import PlanOrders
 from kschedctl.whatif.node_planning.swaps import runs_same_pods
@@ -166,28 +165,18 @@ class ReplacementCheck:
     @cached_property
     def problem_in_any_order(self) -> PoolProblem | None:
         """The first problem in any order of events."""
-        return self.problem or next(filter(None, map(self.problem_in, self.other_orders)), None)
+        return self.problem or next(filter(None, map(self.problem_in, self.orders.all)), None)
 
     @cached_property
     def fails_in_every_order(self) -> bool:
         """Whether no order of events is free of problems."""
-        return self.problem is not None and all(map(self.problem_in, self.other_orders))
+        return self.problem is not None and all(map(self.problem_in, self.orders.all))
 
     @cached_property
     def orders(self) -> PlanOrders:
-        """The orders of events, and what is tried in each."""
+        """The further orders of events, and what is tried in each. A real move shifts the gaps that a pod needs."""
         options = self._options if self._affected_nodes else replace(self._options, orders=1)
-        return PlanOrders("the move", self.result, sorted(self._removed_names), options, self._restarts, self.observer)
-
-    @property
-    def other_orders(self) -> list[EventOrder]:
-        """The further orders to try. A real move shifts the gaps that a pod needs."""
-        return self.orders.affordable if self.cuts else self.orders.all
-
-    @property
-    def cuts(self) -> Sequence[Cut]:
-        """What `problem_in_any_order` leaves out."""
-        return () if len(self._problem_by_seed) == len(self.orders.all) else self.orders.cuts
+        return PlanOrders(self.result, sorted(self._removed_names), options, self._restarts, self.observer)
 
     def record_all_passed(self) -> None:
         """Take note that no order has a problem, which other processes may have found."""

@@ -17,7 +17,6 @@ from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.whatif.changes.changes import Assumption
 from kschedctl.whatif.changes.right_size import RightSize
 from kschedctl.whatif.changes.targets import ALL_NODES
-from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, find_unremovable_nodes
@@ -28,8 +27,6 @@ from kschedctl.whatif.simulate import settled_session
 Shrink = Callable[[ConsolidationRequirements], ConsolidationResult]
 
 _MAX_REVISIONS: Final = 3
-_CYCLES_PER_POD: Final = 6
-"""In each order, a pod is resized and restarted."""
 
 
 class RightSizedPlan(Struct, frozen=True):
@@ -85,14 +82,13 @@ def shrink_right_sized(
         return RightSizedPlan(alone, replace(unchanged, keep_reasons={}, lower_bound=None), blocker)
     if doubt := next(_unevictable_pods(both, requirements), ""):
         return RightSizedPlan(alone, both, doubt=doubt)
-    budget = OrderBudget(options.orders)
-    repeats = _other_orders(session, options, both, budget)
+    repeats = _other_orders(session, options, both)
     if problem := next((attempt.problem for attempt in repeats if attempt.problem), ""):
         return RightSizedPlan(alone, both, doubt=f"in some orders of events, {problem}")
     check = RemovalCheck(replace(options, orders=1), requirements.survival, restarts)
     for _ in range(_MAX_REVISIONS):
         if not (needed := next(filter(None, (_needed_nodes(both, attempt, check) for attempt in repeats)), None)):
-            return RightSizedPlan(alone, replace(both, cuts=both.cuts or budget.cuts))
+            return RightSizedPlan(alone, both)
         both = _keeping(both, needed, requirements, shrink)
     doubt = "the drains or later restarts fail with some placements of the resized pods" if both.removals else ""
     return RightSizedPlan(alone, both, doubt=doubt)
@@ -119,15 +115,11 @@ def _unevictable_pods(result: ConsolidationResult, requirements: ConsolidationRe
                 yield f"a new pod of {workload.full_name} may block a node's removal ({reason})"
 
 
-def _other_orders(
-    session: Session, options: SchedulingOptions, result: ConsolidationResult, budget: OrderBudget
-) -> list[Attempt]:
+def _other_orders(session: Session, options: SchedulingOptions, result: ConsolidationResult) -> list[Attempt]:
     spec = replace(result.simulation.spec, ignore_pending=True)
     if not (result.removals and result.simulation.rollouts and can_repeat(session, options, spec)):
         return []
-    cycles = _CYCLES_PER_POD * len(session.loaded_pods)
-    count = budget.take("the plan", DEFAULT_ORDERS, cycles, is_roomy=result.drains[-1].is_roomy, if_cut=2)
-    orders = [numbered_order(options, number) for number in range(1, count)]
+    orders = [numbered_order(options, number) for number in range(1, options.orders or DEFAULT_ORDERS)]
     return list(attempts(Question(), session, options, spec, orders))
 
 

@@ -62,7 +62,7 @@ class SurvivalCheck:
         replacement = self.replacement
         if self.problem or not self._survival.is_required:
             return self.problem or replacement.problem_in_any_order
-        if (problem := replacement.orders.first_problem(replacement.orders.all, self._problem_in)) is None:
+        if (problem := replacement.orders.first_problem(self._problem_in)) is None:
             replacement.record_all_passed()
         return problem
 

@@ -26,7 +26,7 @@ from kschedctl.simulation.state.api_state import ApiState
 from kschedctl.simulation.store import pod_key
 from kschedctl.whatif.disruption.inert_pods import inert_pods
 from kschedctl.whatif.disruption.lessons import Lessons
-from kschedctl.whatif.own_nodes import node_demands
+from kschedctl.whatif.replica_nodes import ReplicaNodes
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, has_rollouts
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
@@ -151,17 +151,17 @@ class RestartCheck:
             _resume_workloads(fork.api_state)
             keys = pods_by_workload(fork.api_state)
             movable = [key for key in keys if not _stays_in_place(fork.api_state.ownership.workload(key))]
-        return list(filter(self._can_use_changed_nodes, movable))
-
-    def _can_use_changed_nodes(self, key: WorkloadKey) -> bool:
-        """Return whether a change concerns a workload. Admission may add tolerations, so only pods rule that out."""
         if self._changed_nodes is None:
-            return True
-        api_state = self.before.api_state
-        pods = api_state.descendant_pods(key)
+            return movable
+        changed = ReplicaNodes(self.before.api_state, self._changed_nodes)
+        return [key for key in movable if self._can_use(key, changed)]
+
+    def _can_use(self, key: WorkloadKey, changed: ReplicaNodes) -> bool:
+        """Return whether a change concerns a workload. Admission may add tolerations, so only pods rule that out."""
+        pods = self.before.api_state.descendant_pods(key)
         if not pods or key.kind == "DaemonSet":
             return bool(self._changed_nodes)
-        return any(any(map(node_demands(pod, api_state.find).is_own, self._changed_nodes)) for pod in pods)
+        return any(map(changed.own_nodes_of, pods))
 
     def first_broken(
         self, after: Simulator, unreached: Set[str] = frozenset(), lessons: Lessons | None = None

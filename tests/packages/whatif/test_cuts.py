@@ -76,7 +76,7 @@ def report_of(question, sizes, options=""):
     return case.run().report if question == "sweep" else case.report()
 
 
-@pytest.mark.parametrize("question", [name for name in QUESTIONS if name not in ("plan", "replace-pool")])
+@pytest.mark.parametrize("question", [name for name in QUESTIONS if name not in ("plan", "shrink", "replace-pool")])
 def test_cut_names_the_option_that_finds_the_race(question, monkeypatch):
     """The small pod prefers the big node, and then leaves too little for the large pod."""
     lower_limits(monkeypatch)
@@ -104,11 +104,21 @@ def test_roomy_cluster_passes_at_any_limit(question, monkeypatch):
     assert (report["verdict"], unknown_codes(report)) == ("yes", set())
 
 
-def test_replaced_pool_reports_its_cut(monkeypatch):
-    cluster = [*map(m.node, "abc"), *app("web", *"abc", cpu=1000), *app("api", *"abc", cpu=1100, **RECREATE)]
-    case = Case("simulate --replace-pool general=2", cluster)
+def test_shrink_gets_all_orders_at_any_limit(monkeypatch):
     lower_limits(monkeypatch)
-    assert "not-fully-checked" in unknown_codes(case.report())
+    report = report_of("shrink", (4000, 1500))
+
+    assert (unknown_codes(report), report["nodes"]) == (set(), [])
+    assert report_of("shrink", (4000, 1500), "--orders 1")["nodes"]
+
+
+def test_replaced_pool_gets_all_orders_at_any_limit(monkeypatch):
+    cluster = [*map(m.node, "abc"), *app("web", *"abc", cpu=1000), *app("api", *"abc", cpu=1100, **RECREATE)]
+    case = Case("plan --replace-pool general=2 --survive none", cluster)
+    doubts = unknown_codes(case.report())
+    lower_limits(monkeypatch)
+
+    assert unknown_codes(case.report()) == doubts
 
 
 def test_every_tight_drain_is_repeated():

@@ -10,7 +10,6 @@ from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.control_plane.workloads.uneven_labels import required_labels, uneven_labels
 from kschedctl.diagnosis.causes.base import named
-from kschedctl.diagnosis.findings.checks.cuts import cut_findings
 from kschedctl.diagnosis.findings.checks.disruption_budgets import unknown_scales
 from kschedctl.diagnosis.findings.checks.drains import DRAIN_BLOCKED_BY_PDB, DRAIN_NEEDS_FLAG, HOST_PATH_DATA
 from kschedctl.diagnosis.findings.checks.orders import ORDER_DEPENDENT
@@ -343,8 +342,6 @@ def _later_failures(check: ReplacementCheck) -> Iterator[Finding]:
             f"after the pool is replaced, a replica of {titles_of(workloads)}, now scaled to zero, would have no node"
         )
         yield POOL_BREAKS_RESTART.finding(message, workloads, weight=Weight.UNKNOWN, command=command)
-    if problem is None:
-        yield from cut_findings(check.cuts)
     if workloads := check.short_at_maximum:
         message = f"with all HPAs at their maximum, {titles_of(workloads)} would now lack pods"
         yield POOL_LIMITS_SCALING.finding(message, workloads, evidence=["--replicas max shows why."])

@@ -109,7 +109,7 @@ def test_other_orders_of_a_plan_are_the_same_without_inert_pods(seed):
     loaded = settled_session(today)
     nodes = random.Random(seed).sample(list(ZONES), 1 + seed % 2)
     first = drain(loaded, loaded.scheduler.options, nodes, one_by_one=True)
-    orders = PlanOrders("the plan", first, nodes, loaded.scheduler.options, RestartCheck(today.simulator))
+    orders = PlanOrders(first, nodes, loaded.scheduler.options, RestartCheck(today.simulator))
     for order in (EventOrder(1), EventOrder(2)):
         options = options_for_order(loaded.scheduler.options, order)
         short, full = (
