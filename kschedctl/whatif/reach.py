@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import cache
 
 from msgspec import Struct
 
@@ -33,14 +34,13 @@ class NodeGroups:
 
     def __init__(self, *states: Simulator) -> None:
         footprints = [footprint for state in states for footprint in _footprints(state)]
-        self._nodes_by_workload = {
-            key: _union(nodes)
-            for key, nodes in group_pairs((footprint.workload, footprint.nodes) for footprint in footprints).items()
-        }
+        by_workload = group_pairs((footprint.workload, footprint.nodes) for footprint in footprints)
+        shared_union = cache(_union)  # most workloads have the same sets, such as a pool before and after a change
+        self._nodes_by_workload = {key: shared_union(frozenset(nodes)) for key, nodes in by_workload.items()}
         if any(state.api_state.autoscaling.is_requested or state.api_state.scale_up.nodes for state in states):
             groups = [frozenset(node.name for state in states for node in state.api_state.nodes)]
         else:
-            groups = _merged({*self._nodes_by_workload.values(), *_linked_nodes(footprints)})
+            groups = _merged({*self._nodes_by_workload.values(), *map(shared_union, _linked_nodes(footprints))})
         self._group_by_node = {node: group for group in groups for node in group}
 
     def nodes_of(self, workload: WorkloadKey) -> frozenset[str]:
@@ -67,7 +67,7 @@ def reached_nodes(before: Simulator, after: Simulator, nodes: Iterable[str]) -> 
     return NodeGroups(before, after).reached_from([*nodes, *(pod.node for pod in after.tasks if pod.node)])
 
 
-def _union(node_sets: Sequence[frozenset[str]]) -> frozenset[str]:
+def _union(node_sets: Collection[frozenset[str]]) -> frozenset[str]:
     """Return the largest set itself if it has all nodes. A copy for each workload would take gigabytes."""
     largest = max(node_sets, key=len)
     others = [nodes for nodes in node_sets if nodes is not largest and not nodes <= largest]
@@ -97,14 +97,14 @@ def _footprints(simulator: Simulator) -> Iterator[_Footprint]:
             yield _Footprint(key, pod, _union([replica_nodes.usable_by(pod), *node_sets]))
 
 
-def _linked_nodes(footprints: list[_Footprint]) -> Iterator[frozenset[str]]:
+def _linked_nodes(footprints: list[_Footprint]) -> Iterator[frozenset[frozenset[str]]]:
     """Yield the nodes of each workload together with those of the pods that one of its rules counts."""
     by_namespace = group_pairs((footprint.pod.namespace, footprint) for footprint in footprints)
     for footprint in footprints:
         for selector, is_local in _selectors_across_nodes(footprint.pod.spec):
             candidates = by_namespace[footprint.pod.namespace] if is_local else footprints
             counted = (other.nodes for other in candidates if selector.matches(other.pod.metadata.labels))
-            yield _union([footprint.nodes, *counted])
+            yield frozenset([footprint.nodes, *counted])
 
 
 def _selectors_across_nodes(spec: PodSpec) -> Iterator[tuple[Selector, bool]]:
