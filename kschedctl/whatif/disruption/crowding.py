@@ -52,6 +52,15 @@ class Crowding:
         by_node = np.column_stack([free // requests[requests > 0], free_pods]).min(axis=1).clip(1)
         return min(sum(by_node[rows].tolist()) for rows in pod.rows_by_domain(cluster.present.mask))
 
+    def nodes_with_room_for(self, pod_class: PodClass) -> Mask:
+        """Return the nodes that have a pod's requests free, bool (N,)."""
+        return np.asarray((self._free >= self.cluster.pods.classes.requests[pod_class.index][:, None]).all(axis=0))
+
+    @cached_property
+    def _free(self) -> Ints:
+        """What each node has free, int64 (R, N). NumPy reduces over the first axis much faster."""
+        return (self.cluster.nodes.allocatable - self.cluster.usage.requested).clip(0).T.copy()
+
     @cached_property
     def free_attachments(self) -> Floats:
         """How many more volumes of any driver each node can attach, float64 (N,)."""

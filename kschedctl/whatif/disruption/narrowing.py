@@ -7,12 +7,10 @@ gained a pod that takes the room or that conflicts. The result may lack a feasib
 from __future__ import annotations
 
 from collections import Counter
-from functools import cached_property
 
 import numpy as np
 
 from kschedctl.control_plane.scheduler.cache.arrays import Ints, Mask
-from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
 from kschedctl.control_plane.scheduler.volumes.attachments import may_attach
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -65,12 +63,12 @@ class Narrowing:
         self._conflicts = Conflicts(self._newcomers, cluster.copied_labels)
         self._moved = group_pairs((classes[index].namespace, classes[index]) for _, index, _ in changed)
         self._changed_rows = sorted({layout.rows[name] for name, _, _ in changed if name in layout.rows})
-        self._nodes_with_room: dict[bytes, Mask] = {}
+        self._has_slot = cluster.present.mask & (cluster.usage.pod_count < cluster.nodes.allowed_pods)
 
     def narrowed(self, known: FeasibleNodes) -> FeasibleNodes | None:
         """Return the `known` nodes that are certain to be feasible still, or None if only the filters can tell."""
         own = known.pod_class
-        mask = known.mask[self._origin_rows] & self._with_room_for(own)
+        mask = known.mask[self._origin_rows] & self._has_slot & self._crowding.nodes_with_room_for(own)
         if may_attach(own.pod):
             mask[self._changed_rows] &= self._crowding.free_attachments[self._changed_rows] >= len(own.spec.volumes)
         for rival in self._conflicts.rivals_of(own):
@@ -92,15 +90,3 @@ class Narrowing:
             return None
         balanced = None if known.balanced is None else known.balanced[self._origin_rows] & self._cluster.present.mask
         return FeasibleNodes(own, mask, column.codes, eligible_domains, balanced, spreading)
-
-    def _with_room_for(self, pod_class: PodClass) -> Mask:
-        cluster = self._cluster
-        requests = cluster.pods.classes.requests[pod_class.index]
-        if (key := requests.tobytes()) not in self._nodes_with_room:
-            has_slot = cluster.present.mask & (cluster.usage.pod_count < cluster.nodes.allowed_pods)
-            self._nodes_with_room[key] = has_slot & (self._free >= requests).all(axis=1)
-        return self._nodes_with_room[key]
-
-    @cached_property
-    def _free(self) -> Ints:
-        return (self._cluster.nodes.allocatable - self._cluster.usage.requested).clip(0)

@@ -17,7 +17,6 @@ import numpy as np
 from msgspec import Struct
 
 from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
-from kschedctl.control_plane.scheduler.cache.arrays import Ints
 from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
 from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
 from kschedctl.control_plane.scheduler.cache.state import ClusterState
@@ -331,16 +330,10 @@ class SpareNodes:
             return self._replacements[kind].feasible
         if running.index not in self._guesses:
             cluster = self._simulator.session.cluster
-            has_capacity = (self._free >= cluster.pods.classes.requests[running.index][:, None]).all(axis=0)
+            has_capacity = self._crowding.nodes_with_room_for(running)
             selected = required_node_mask(running.spec, cluster) & cluster.present.mask
             self._guesses[running.index] = FeasibleNodes(running, has_capacity & selected)
         return self._guesses[running.index]
-
-    @cached_property
-    def _free(self) -> Ints:
-        """What each node has free, int64 (R, N). NumPy reduces over the first axis much faster."""
-        cluster = self._simulator.session.cluster
-        return (cluster.nodes.allocatable - cluster.usage.requested).clip(0).T.copy()
 
     def _is_independent(self, pod: Pod) -> bool:
         """Return whether a pod is replaced at once, whatever happens to other pods."""

@@ -46,6 +46,7 @@ from kschedctl.objects.well_known import HOSTNAME
 _MAX_COUNTED_PODS: Final = 256
 """A rule that counts more pods than this is faster with the plugins' running counts."""
 _MAX_IMAGE_SCORES: Final = 128
+_NO_SCORES: Final = np.zeros(0)
 _MODELED_FILTERS: Final = ("NodeResourcesFit", "PodTopologySpread", "InterPodAffinity")
 
 
@@ -82,7 +83,7 @@ class Fit(Struct, frozen=True):
         nodes: What the nodes offer to the pod.
         phase: The PreFilter result, which Reserve reads.
         mask: bool (N,), the feasible nodes.
-        resource_scores: float64 (N,), the weighted scores of the resource plugins.
+        resource_scores: float64 (N,), the weighted scores of the resource plugins, if a node is to be selected.
         spread: Each ScheduleAnyway constraint, with its domains and the rows of the pods that it counts.
         affinity: By topology key, the rows of the pods that score, and the weight of each.
     """
@@ -148,7 +149,10 @@ class OrdinaryPods:
             return None
         class_rows = ClassRows.for_cluster(cluster)
         classes = cluster.pods.classes
-        has_capacity, resource_scores = table.evaluate(rules.formula)
+        if is_for_selection:
+            has_capacity, resource_scores = table.evaluate(rules.formula)
+        else:
+            has_capacity, resource_scores = rules.formula.fits(table.columns, ARRAY_OPS), _NO_SCORES
         mask = has_capacity & nodes.mask
         fit = Fit(nodes, nodes.entry.phase, mask, resource_scores, [], {})
         counted_pods = None

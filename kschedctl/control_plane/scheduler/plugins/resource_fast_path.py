@@ -221,14 +221,16 @@ class ResourceFormula(Struct, frozen=True, dict=True):
         *requests, fit, balanced = (term and (term[0], *map(np.array, term[1:])) for term in terms)
         return requests, fit, balanced
 
-    def evaluate(self, terms: Any, arithmetic: Arithmetic) -> tuple[Any, Any]:
-        """Return whether the pod fits, and its weighted score, from the terms of one node or of many."""
-        requests, fit_scoring, balanced_scoring = (
-            self._as_arrays if arithmetic is ARRAY_OPS else (self.requests, self.fit, self.balanced)
-        )
+    def fits(self, terms: Any, arithmetic: Arithmetic) -> Any:
+        """Return whether the pod fits, from the terms of one node or of many."""
         has_capacity = terms[FREE_PODS] >= arithmetic.unity
-        for position, amount in requests:
+        for position, amount in self._as_arrays[0] if arithmetic is ARRAY_OPS else self.requests:
             has_capacity &= terms[position] >= amount
+        return has_capacity
+
+    def evaluate(self, terms: Any, arithmetic: Arithmetic) -> tuple[Any, Any]:
+        """Return whether the pod `fits`, and its weighted score."""
+        fit_scoring, balanced_scoring = self._as_arrays[1:] if arithmetic is ARRAY_OPS else (self.fit, self.balanced)
         cpu, memory, used_cpu, used_memory, scored_cpu, scored_memory, balance_offset = _scored_terms(terms)
         weight, added_cpu, added_memory = fit_scoring
         floor = arithmetic.floor
@@ -248,7 +250,7 @@ class ResourceFormula(Struct, frozen=True, dict=True):
             if self.is_relative:  # 50 + (50 + after - before) / 2
                 score = floor((score - balance_offset) * arithmetic.half)
             total_score += score if weight == 1 else weight * score
-        return has_capacity, total_score
+        return self.fits(terms, arithmetic), total_score
 
 
 def _scored_cpu_and_memory(weight: int, state: Sequence[ScoredResource]) -> tuple[int, float, float] | None:
