@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kschedctl.products.controller_flags import OVERRIDE_MANAGER_FLAG, ControllerFlag
+from kschedctl.products.controller_flags import EARLY_OVERRIDE_FLAG, OVERRIDE_MANAGER_FLAG, ControllerFlag
 from kschedctl.products.fact import ProductFact
 
 
@@ -50,6 +50,7 @@ class Applier(ProductFact, frozen=True, kw_only=True):
         force_flag: The flag without which it does not overwrite another manager's fields. Empty if it always does.
         adopted_managers: How the names of the managers start whose fields its server-side apply takes over.
         adoption_flag: The flag with which its controller names further ones.
+        early_adoption_flag: The same for those that it takes over before its dry run, by their whole names.
         no_adoption_mark: The label or annotation, and its value in lower case, with which it takes over none.
         dry_runs_first: Whether an object must pass a dry run before it takes over those fields.
         replaces: Whether it always overwrites the live object.
@@ -72,6 +73,7 @@ class Applier(ProductFact, frozen=True, kw_only=True):
     force_flag: str = ""
     adopted_managers: tuple[str, ...] = ()
     adoption_flag: ControllerFlag | None = None
+    early_adoption_flag: ControllerFlag | None = None
     no_adoption_mark: tuple[str, str] | None = None
     dry_runs_first: bool = False
     replaces: bool = False
@@ -152,6 +154,7 @@ APPLIERS: Final = (
         is_server_side=True,
         adopted_managers=("kubectl", "before-first-apply"),
         adoption_flag=OVERRIDE_MANAGER_FLAG,
+        early_adoption_flag=EARLY_OVERRIDE_FLAG,
         no_adoption_mark=("kustomize.toolkit.fluxcd.io/ssa", "merge"),
         dry_runs_first=True,
         reconciles=True,

@@ -53,14 +53,16 @@ SYNC_TIMEOUT_FLAG: Final = ControllerFlag(
     "ARGOCD_APPLICATION_CONTROLLER_SYNC_TIMEOUT",
     source="https://argo-cd.readthedocs.io/en/stable/operator-manual/server-commands/argocd-application-controller/",
 )
-OVERRIDE_MANAGER_FLAG: Final = ControllerFlag(
-    "override-manager",
-    "kustomize-controller",
+_flux_flag = partial(
+    ControllerFlag,
+    program="kustomize-controller",
     takes_names=True,
     source="fluxcd/kustomize-controller v1.10.3: main.go",
 )
+OVERRIDE_MANAGER_FLAG: Final = _flux_flag("override-manager")
+EARLY_OVERRIDE_FLAG: Final = _flux_flag("override-manager-before-dry-run")
 CONTROLLER_FLAGS: Final = (
     *(VPA_MIN_REPLICAS, VPA_EVICTION_TOLERANCE, VPA_UPDATE_THRESHOLD, VPA_LIFETIME),
     SYNC_TIMEOUT_FLAG,
-    OVERRIDE_MANAGER_FLAG,
+    *(OVERRIDE_MANAGER_FLAG, EARLY_OVERRIDE_FLAG),
 )

@@ -5,6 +5,7 @@ import json
 
 from kschedctl.objects.patches.strategic_merge import strategic_merge
 from kschedctl.sources.applied.kept_annotations import LAST_APPLIED
+from tests.support import manifests as m
 from tests.support.cases import annotated, labeled, patched
 
 HELM_RELEASE = {"meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "shop"}
@@ -109,3 +110,9 @@ def _take(owned, taken):
             _take(owned[name], taken[name])
         else:
             del owned[name]
+
+
+def flux_controller(*flags, replicas=1):
+    spec = m.pod_spec(100, image="ghcr.io/fluxcd/kustomize-controller:v1.10.3")
+    spec["containers"][0]["args"] = list(flags)
+    return m.deployment("kustomize-controller", replicas, spec)

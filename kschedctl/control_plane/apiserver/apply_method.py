@@ -29,6 +29,7 @@ from kschedctl.products.appliers import (
     ApplySetting,
     applier_of,
 )
+from kschedctl.products.controller_flags import ControllerFlag
 from kschedctl.products.deploy_tools import CHART_LABEL, RELEASE_LABEL, Option
 from kschedctl.products.sync_errors import RENDERED
 
@@ -41,12 +42,14 @@ class ApplyMethod(Struct, frozen=True):
         is_server_side: Whether it uses a server-side apply, or None if the input does not show that.
         replaces: Whether it overwrites the live object instead of merging into it.
         adopted_managers: How the names of the managers start whose fields it takes over in this object.
+        early_managers: The whole names of those that it takes over before its dry run.
     """
 
     applier: Applier
     is_server_side: bool | None
     replaces: bool = False
     adopted_managers: tuple[str, ...] = ()
+    early_managers: tuple[str, ...] = ()
 
 
 class ApplyMethods:
@@ -82,17 +85,21 @@ class ApplyMethods:
             is_replaced |= (
                 bool(setting.force_path) and resource.at(setting.force_path).is_true and not method.is_server_side
             )
-        mark = method.applier.no_adoption_mark
-        adopts = mark is None or all(each.get(mark[0], "").lower() != mark[1] for each in (marks, live_marks))
-        adopted_managers = (
-            (*method.applier.adopted_managers, *self._further_managers(method.applier)) if adopts else ()
+        tool = method.applier
+        mark = tool.no_adoption_mark
+        if mark and any(each.get(mark[0], "").lower() == mark[1] for each in (marks, live_marks)):
+            return replace(method, replaces=is_replaced)
+        return replace(
+            method,
+            replaces=is_replaced,
+            adopted_managers=(*tool.adopted_managers, *self._managers_in(tool.adoption_flag)),
+            early_managers=self._managers_in(tool.early_adoption_flag),
         )
-        return replace(method, replaces=is_replaced, adopted_managers=adopted_managers)
 
-    def _further_managers(self, applier: Applier) -> list[str]:
-        """Return those that the tool's controller is set to override."""
-        names = applier.adoption_flag.value_in(self._controllers) if applier.adoption_flag else ""
-        return names.split(",") if names else []
+    def _managers_in(self, flag: ControllerFlag | None) -> tuple[str, ...]:
+        """Return those that a flag of the tool's controller names."""
+        names = flag.value_in(self._controllers) if flag else ""
+        return tuple(names.split(",")) if names else ()
 
     @cached_property
     def _controllers(self) -> list[Deployment]:

@@ -26,6 +26,8 @@ def applied_clashes(
     """Yield the variables of a manifest whose live source its deploy tool leaves in place."""
     tool = method.applier.name
     for variable, source in () if method.replaces else changed_sources(document, live, method.applier.manager):
+        if source.manager in method.early_managers:
+            continue
         cause = f"the live {source.field} comes from {source.manager or 'an edit in the cluster'}"
         is_kept = _keeps_source(variable, source, method, release.base_document(document))
         if method.applier.dry_runs_first and not is_kept and (source.manager or _is_first_apply(live, method)):

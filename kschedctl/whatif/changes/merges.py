@@ -160,6 +160,7 @@ def _history_of(
         previous,
         is_server_side=bool(method.is_server_side),
         adopted_managers=method.adopted_managers,
+        early_managers=method.early_managers,
     )
     if history is None:
         return None
@@ -175,7 +176,7 @@ def _history_of(
     # The summary assumes that the fields of further managers stay, and so start no rollout.
     further_managers = tuple(set(method.adopted_managers).difference(method.applier.adopted_managers))
     managers = (*(summary.foreign or ()), *(source.manager for source in summary.variables.values()))
-    adopts_more = any(manager.startswith(further_managers) for manager in managers)
+    adopts_more = any(name.startswith(further_managers) or name in method.early_managers for name in managers)
     return replace(
         history,
         kept_template=replace(summary.kept_template, own_digest="") if adopts_more else summary.kept_template,

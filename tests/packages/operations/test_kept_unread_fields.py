@@ -5,7 +5,7 @@ import pytest
 from kschedctl.objects.patches.strategic_merge import strategic_merge
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.applied_objects import deployed, edited, in_container, in_pod, marked
+from tests.support.applied_objects import deployed, edited, flux_controller, in_container, in_pod, marked
 from tests.support.cases import annotated, patched
 from tests.support.check_cases.merges import PAIR, new_image
 from tests.support.check_clusters import running
@@ -110,6 +110,33 @@ def test_dry_run_of_flux_meets_the_limit_that_kubectl_has_set(memory, expected):
     manifest = strategic_merge(PAIR, in_container(resources={"requests": {"memory": memory}}))
 
     assert gate(LARGE_NODE, live, marked(manifest, "flux")) == expected
+
+
+@pytest.mark.parametrize(
+    ("flag", "expected"),
+    [
+        ("--override-manager-before-dry-run=legacy", PASSED),
+        ("--override-manager-before-dry-run=leg", REJECTED),
+        ("--override-manager=legacy", REJECTED),
+    ],
+)
+@pytest.mark.parametrize(
+    ("edit", "change"),
+    [
+        ({"resources": {"limits": {"memory": "1Gi"}}}, {"resources": {"requests": {"memory": "2Gi"}}}),
+        (
+            {"env": [{"name": "NODE", "value": "a1"}]},
+            {"env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}]},
+        ),
+    ],
+    ids=["limit", "variable"],
+)
+def test_flux_can_take_a_manager_over_before_its_dry_run(flag, expected, edit, change):
+    live = edited(deployed(PAIR, "flux"), in_container(**edit), "legacy")
+    manifest = marked(strategic_merge(PAIR, in_container(**change)), "flux")
+    controller = write_list("flux.json", [flux_controller(flag)])
+
+    assert gate(LARGE_NODE, live, manifest, "-c", controller) == expected
 
 
 def with_volume(manifest, name, **source):

@@ -105,13 +105,14 @@ def apply_history(
     *,
     is_server_side: bool,
     adopted_managers: tuple[str, ...],
+    early_managers: tuple[str, ...],
 ) -> ApplyHistory | None:
     """Return the evidence for a merge into the `live` fields, or None if the input has none."""
     if tool.replaces:
         return ApplyHistory(tool, Strategy.REPLACE)
     ownership = summaries.for_tool(tool.manager) if summaries else None
     if is_server_side:
-        return _server_side_history(tool, ownership, adopted_managers) if ownership else None
+        return _server_side_history(tool, ownership, adopted_managers, early_managers) if ownership else None
     if not tool.stores_manifest:
         return _last_applied_history(tool, ownership) if ownership else None
     strategy = Strategy.THREE_WAY if is_upstream_group(api_version) else Strategy.TWO_WAY
@@ -151,7 +152,7 @@ def _last_applied_history(tool: Applier, ownership: ToolFields) -> ApplyHistory 
 
 
 def _server_side_history(
-    tool: Applier, ownership: ToolFields, adopted_managers: tuple[str, ...]
+    tool: Applier, ownership: ToolFields, adopted_managers: tuple[str, ...], early_managers: tuple[str, ...]
 ) -> ApplyHistory | None:
     owners = _owners(ownership)
     last_tool = applier_of(ownership.manager)
@@ -159,7 +160,7 @@ def _server_side_history(
         return None
 
     def is_adopted(manager: str) -> bool:
-        return manager.startswith(adopted_managers) and "/" not in manager
+        return (manager.startswith(adopted_managers) or manager in early_managers) and "/" not in manager
 
     remaining = {digest: tuple(name for name in names if not is_adopted(name)) for digest, names in owners.items()}
     owners = {digest: names for digest, names in remaining.items() if names}
@@ -168,7 +169,8 @@ def _server_side_history(
     if not (is_same_tool or is_adopted(last_manager)):
         owners[field_digest(())] = (last_manager,)
     is_exact = ownership.foreign is not None and ownership.server_side
-    before = _server_side_history(tool, ownership, ()) if tool.dry_runs_first and adopted_managers else None
+    adopts_later = tool.dry_runs_first and adopted_managers
+    before = _server_side_history(tool, ownership, (), early_managers) if adopts_later else None
     dry_run_owners = before.owners if before and before.owners != owners else None
     return ApplyHistory(tool, Strategy.SERVER_SIDE, None, owners, is_exact=is_exact, dry_run_owners=dry_run_owners)
 

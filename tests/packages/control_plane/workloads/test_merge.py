@@ -16,7 +16,7 @@ from kschedctl.sources.applied.field_managers import tool_fields
 from kschedctl.sources.manifests.charts import HelmRun, RenderedChart
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.applied_objects import deployed, edited, in_container, in_pod, marked, scaled
+from tests.support.applied_objects import deployed, edited, flux_controller, in_container, in_pod, marked, scaled
 from tests.support.cases import annotated, labeled, patched, web
 from tests.support.input_files import write_list
 
@@ -193,23 +193,18 @@ def test_forced_helm_release_replaces_its_objects_on_the_client_side(upgrade, st
     assert ("memory" in requests_of(merged)) == stays
 
 
-def flux_controller(*overridden, replicas=1):
-    spec = m.pod_spec(100, image="ghcr.io/fluxcd/kustomize-controller:v1.7.0")
-    spec["containers"][0]["args"] = [f"--override-manager={manager}" for manager in overridden]
-    return m.deployment("kustomize-controller", replicas, spec)
-
-
 @pytest.mark.parametrize(
     ("live", "applied", "stays"),
     [
-        ([], [flux_controller("k9s")], False),
-        ([], [flux_controller("lens")], True),
-        ([flux_controller("k9s", "lens")], [], False),
-        ([flux_controller("lens")], [], True),
-        ([flux_controller("k9s")], [flux_controller()], True),
-        ([flux_controller("k9s", replicas=0)], [], True),
+        ([], [flux_controller("--override-manager=k9s")], False),
+        ([], [flux_controller("--override-manager=lens")], True),
+        ([flux_controller("--override-manager=k9s", "--override-manager=lens")], [], False),
+        ([flux_controller("--override-manager=lens")], [], True),
+        ([flux_controller("--override-manager=k9s")], [flux_controller()], True),
+        ([flux_controller("--override-manager=k9s", replicas=0)], [], True),
+        ([flux_controller("--override-manager-before-dry-run=k9s")], [], False),
     ],
-    ids=["manifest", "another manager", "cluster", "another one there", "flag is removed", "scaled to 0"],
+    ids=["manifest", "another manager", "cluster", "another one there", "flag is removed", "scaled to 0", "early"],
 )
 @pytest.mark.parametrize("snapshot", [(), []], ids=["export", "snapshot"])
 def test_flux_takes_over_the_managers_that_its_flags_name(live, applied, stays, snapshot):
@@ -224,7 +219,7 @@ def test_flux_takes_over_the_managers_that_its_flags_name(live, applied, stays, 
 def test_flux_starts_a_rollout_by_removing_the_variable_of_an_overridden_manager(overridden, rolls_out):
     live = edited(deployed(WEB, "flux"), in_container(env=[{"name": "DEBUG", "value": "1"}]), "k9s")
 
-    release = release_for(m.as_list([live, flux_controller(overridden)]), marked(WEB, "flux"))
+    release = release_for(m.as_list([live, flux_controller(f"--override-manager={overridden}")]), marked(WEB, "flux"))
 
     _, digest = release.objects[0].spec.template.spec.digest_after_apply
     assert (digest != compute_digest(live["spec"]["template"])) == rolls_out
@@ -232,7 +227,7 @@ def test_flux_starts_a_rollout_by_removing_the_variable_of_an_overridden_manager
 
 @pytest.mark.parametrize(("flags", "is_stored"), [([], True), (["--redact", "names"], False)])
 def test_redaction_removes_the_overridden_managers(flags, is_stored):
-    path = write_list("cluster.json", [m.node("a1"), flux_controller("acme-deployer")])
+    path = write_list("cluster.json", [m.node("a1"), flux_controller("--override-manager=acme-deployer")])
 
     cli.run("snapshot", "convert", path, "-o", "snapshot.json", *flags)
 
