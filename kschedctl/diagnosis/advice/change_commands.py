@@ -163,17 +163,18 @@ def _stateful_set_pvc_commands(
 ) -> list[str]:
     """Return commands that delete a PVC and its pending pod, so that their StatefulSet creates both again.
 
-    This is for a change of a PVC's immutable fields, if the StatefulSet's template already has the new values or the
-    `earlier_changes` correct it. For any other change, the list is empty. The usual `kubectl replace --force` would
-    hang here, because the controller creates the PVC again before kubectl sees it gone.
+    This is for a PVC's deletion after `earlier_changes` of the StatefulSet's template, and for a change of its
+    immutable fields to what the template already has. For any other change, the list is empty. The usual
+    `kubectl replace --force` would hang here, because the controller creates the PVC before kubectl sees it gone.
     """
     pvc = change_target(change)
-    if pvc is None or pvc.kind != "PersistentVolumeClaim" or not is_recreated_by(change):
+    is_deleted = isinstance(change, Delete) or is_recreated_by(change)
+    if pvc is None or pvc.kind != "PersistentVolumeClaim" or not is_deleted:
         return []
-    corrected_targets = [change_target(earlier) for earlier in earlier_changes if edits_claim_templates(earlier)]
-    stateful_sets = [target for target in corrected_targets if target is not None]
-    stateful_sets += _stateful_sets_with_correct_template(pvc, definitions.as_patch(change), definitions)
-    for stateful_set in stateful_sets:
+    stateful_sets = [change_target(earlier) for earlier in earlier_changes if edits_claim_templates(earlier)]
+    if isinstance(change, JsonPatch):
+        stateful_sets += _stateful_sets_with_correct_template(pvc, definitions.as_patch(change), definitions)
+    for stateful_set in filter(None, stateful_sets):
         for pod in definitions.pending_pods(stateful_set):
             if pvc.name.endswith(f"-{pod.name}"):
                 delete_pvc = kubectl.after_backup(pvc, kubectl.kubectl("delete", pvc, "--wait=false"))

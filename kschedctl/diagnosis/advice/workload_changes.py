@@ -16,7 +16,7 @@ import msgspec
 
 from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.control_plane.workloads.workload import uses_on_delete_strategy
-from kschedctl.diagnosis.advice.change_commands import commands_of_change
+from kschedctl.diagnosis.advice.change_commands import commands_of_change, edits_claim_templates
 from kschedctl.diagnosis.advice.definitions import Definitions, change_target
 from kschedctl.diagnosis.advice.patch_target import PatchTarget
 from kschedctl.diagnosis.causes.steps.candidate import pod_patches
@@ -101,10 +101,17 @@ def _all_changes(
                 step_changes += _changes_for_edit(edit, template_patches, patched_nodes, definitions)
         if step.kind == FixKind.DEVICES:  # An existing pod would keep the ResourceClaims that were generated for it.
             step_changes += _pod_recreations(target, definitions)
+        if any(map(edits_claim_templates, step_changes)):  # The StatefulSet recreates its PVCs from the new template.
+            step_changes = list(map(_as_pvc_deletion, step_changes))
         changes += step_changes
         if step.needs_person:
             manual_changes += step_changes
     return merged_changes(changes), manual_changes
+
+
+def _as_pvc_deletion(change: Change) -> Change:
+    pvc = change_target(change)
+    return Delete(pvc.path) if pvc and pvc.kind == "PersistentVolumeClaim" and is_recreated_by(change) else change
 
 
 def _unsafe_alone(changes: Sequence[Change], definitions: Definitions) -> list[Change]:

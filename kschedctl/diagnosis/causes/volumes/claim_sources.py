@@ -100,10 +100,12 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
 
 
 def _is_like_template(claim: PersistentVolumeClaim, template: PersistentVolumeClaim) -> bool:
-    """Return whether a PVC is unbound, and has the size and class that its template gives to further ones."""
-    has_same_size = template.spec.resources == claim.spec.resources
-    has_same_class = template.spec.storage_class_name in (None, claim.spec.storage_class_name)
-    return has_same_size and has_same_class and not claim.spec.volume_name
+    """Return whether a PVC is unbound, and has the size, class and data that its template gives to further ones."""
+    own, further = claim.spec, template.spec
+    has_same_size = further.resources == own.resources
+    has_same_class = further.storage_class_name in (None, own.storage_class_name)
+    has_same_data = further.selector == own.selector and further.data_source == own.data_source
+    return has_same_size and has_same_class and has_same_data and not own.volume_name
 
 
 def _claims_of_other_replicas(
