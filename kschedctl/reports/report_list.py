@@ -98,18 +98,22 @@ class ReportList:
 
         # The other manifests would take the nodes that were counted for one alone.
         counted = {key for fix in shared_fixes for key in fix.helps if self._is_about_manifests}
-        own = (
+        own = [
             [fix for fix in fixes if "new-node" not in fix.kinds or counted.isdisjoint(fix.helps)]
             for fixes in self._own_fixes
-        )
+        ]
         # A fix for one item leaves the others as they are.
-        own = ([beside_other_failures(fix, fix.proof) for fix in fixes] for fixes in own)
+        own = [[beside_other_failures(fix, fix.proof) for fix in fixes] for fixes in own]
         # So does a shared one, if its simulation does not show that item's failure.
         shared = (
             fix if self._blocked.keys() <= set(fix.helps) else beside_other_failures(fix, fix.proof)
             for fix in addressed(list(shared_fixes), self._cluster)
         )
-        return replace(summary, fixes=joined_fixes(shared, *own))
+        # The search for all stops at its first partial fix. If that helps only one item, the item's own ranks better.
+        helped = {key for fix in shared_fixes for key in fix.helps}
+        is_partial = helped and not (self._is_about_manifests or any(fix.is_complete for fix in shared_fixes))
+        leading = (fixes for fixes in own if is_partial and fixes and helped <= set(fixes[0].helps))
+        return replace(summary, fixes=joined_fixes(*leading, shared, *own))
 
 
 class MaskedList(ReportList):

@@ -33,6 +33,7 @@ from kschedctl.reports.layout.advice import Advice
 from kschedctl.reports.layout.diagnostic import Diagnostic, Statement
 from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.reports.recency import Staleness
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.whatif.risks.effects import DisruptionKind
 
@@ -193,10 +194,21 @@ def _overview(
         form = replace(form, step_for=None)
         subject = replace(subject, steps=[step])
     subject = replace(subject, state=partial(_state, risks), overview=form)
-    if first.event is DisruptionKind.NOW:  # A cell has no room for the cause that the step removes.
+    wanted = _without_forgotten(report)
+    if wanted.failing and is_one_problem(wanted):
+        form = replace(form, total=f"In all, {subject.result}.")
+        subject = replace(subject, result=_diagnosis(report, risks)[0], overview=form)
+    elif first.event is DisruptionKind.NOW:  # A cell has no room for the cause that the step removes.
         subject = replace(subject, evidence=[f"{_diagnosis(report, risks)[0]}.", *subject.evidence])
     answer = replace(answer, blocked=served.blocked, fixes=served.fixes)
     return subject, _without_summaries(answer) if report.verdict == "yes" else answer
+
+
+def _without_forgotten(report: Check) -> Check:
+    """Leave out the risks of abandoned workloads, which must not take another problem out of the headline."""
+    stuck = stuck_entries(report)
+    risks = [risk for risk in report.risks if not Staleness.of(stuck.get(risk.workload)).is_forgotten]
+    return replace(report, risks=risks)
 
 
 def _step_scope(report: Check, risk: WorkloadRisk, fixes: Sequence[FixReport]) -> str:

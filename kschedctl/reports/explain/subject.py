@@ -147,6 +147,8 @@ def _is_untried(report: Explanation) -> bool:
 def explain_answer(report: Explanation) -> Answer:
     """Return the causes, fixes and findings of a report."""
     answer = replace(Answer.of(report, _shown_fixes(report)), lists_all_fixes=report.searched == "fully")
+    # The subject has the recent evictions as a warning.
+    answer = replace(answer, caveats=[note for note in answer.caveats if note.message != report.recent_evictions])
     if report.eviction is not None:
         return replace(answer, blocked=())  # the subject tells the whole story
     if report.running is not None and leads_with_present(report):

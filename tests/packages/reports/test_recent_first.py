@@ -1,14 +1,18 @@
 """An abandoned pod hides nothing that has just broken, and a summary counts or claims what it says."""
 
 import pytest
+from msgspec.structs import replace
 
+from kschedctl import Cluster, ExplainQuestion, explain_selection
 from kschedctl.reports.check import overview
 from kschedctl.reports.check.rows import risk_rows
 from kschedctl.reports.layout.tone import Tone
+from kschedctl.reports.report_list import ReportList
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.check_clusters import app, checked, nodes
+from tests.support.input_files import write_list
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -34,6 +38,12 @@ def stray(name):
     return s.unschedulable(name, None, spec=TYPO, age=44 * DAY)
 
 
+def evicted(name):
+    pod = s.pod(name, phase="Failed")
+    pod["status"]["conditions"] = [s.condition("DisruptionTarget", "True", "TerminationByKubelet", age=1)]
+    return pod
+
+
 def names_by_row(report):
     return [[risk.workload.name for risk in row.risks] for row in risk_rows(report)]
 
@@ -45,6 +55,68 @@ def test_recent_failure_precedes_an_old_pod_without_an_owner(command, name):
     text = cli.ask(f"{command} --no-fixes", cluster).stdout
 
     assert text.index("shop/web") < text.index(f"shop/{name}")
+
+
+ONE_PROBLEM = {
+    "stuck": stuck("web", HUGE, 20),
+    "stuck for days": stuck("web", HUGE, 3 * DAY),
+    "two workloads with one cause": [*stuck("api", TYPO, 20), *stuck("web", TYPO, 20)],
+    "outage after a node loss": app("dns", "a1", "a1"),
+}
+
+
+def check_headline(*objects):
+    return cli.ask_json("check -j1 --fail-on interrupted", [*NODES, *objects]).report["summary"]["headline"]
+
+
+@pytest.mark.parametrize("problem", ONE_PROBLEM)
+def test_abandoned_workload_leaves_the_only_other_problem_in_the_headline_of_check(problem):
+    abandoned = stuck("aaa", m.pod_spec(100, nodeSelector={"retired": "true"}), 12 * DAY)
+
+    assert check_headline(*ONE_PROBLEM[problem], *abandoned) == check_headline(*ONE_PROBLEM[problem])
+
+
+@pytest.mark.parametrize(
+    ("objects", "start"),
+    [
+        pytest.param([*stuck("api", TYPO, 20), *stuck("web", HUGE, 20)], "3 of 3 workloads", id="two causes"),
+        pytest.param(BLOCKED_DRAIN, "1 of 2 workloads", id="a risk that passes"),
+    ],
+)
+def test_headline_of_check_is_a_total_unless_one_other_problem_fails_it(objects, start):
+    assert check_headline(*objects, stray("aaa")).startswith(start)
+
+
+@pytest.mark.parametrize("others", [[], stuck("web", HUGE, 20), [*stuck("web", HUGE, 20), stray("aaa")]], ids=len)
+def test_explain_has_one_finding_on_evictions_however_many_workloads_are_stuck(others):
+    cluster = [*NODES, evicted("report"), *others]
+    report = cli.ask_json("explain --no-fixes", cluster).report
+    findings = [finding for part in (report, *report.get("items", ())) for finding in part["findings"]]
+
+    assert [finding["code"] for finding in findings].count("recently-evicted") == 1
+
+
+@pytest.mark.parametrize("output", ["table", "wide"])
+def test_screen_of_the_only_pending_pod_names_an_eviction_once(output):
+    cluster = [*NODES, evicted("report"), *stuck("web", m.pod_spec(100), 1)]
+
+    assert cli.ask(f"explain -o {output}", cluster).text.count("shop/report was") == 1
+
+
+@pytest.mark.parametrize(
+    ("proof", "helped", "leader"),
+    [("partial", ["web"], "own"), ("partial", ["web", "aaa"], "shared"), ("passes", ["web"], "shared")],
+)
+def test_partial_fix_for_one_item_of_a_list_follows_the_best_of_that_item(proof, helped, leader):
+    write_list("cluster.json", [*NODES, stray("aaa"), *stuck("web", m.pod_spec(4500), 20)])
+    reports = explain_selection(Cluster.load("cluster.json"), ExplainQuestion(suggest=True)).reports
+    workloads = {entry.workload.name: entry.workload for report in reports for entry in report.blocked_workloads}
+    best, *_, worst = next(report.fixes for report in reports if workloads["web"] in report.fixes[0].helps)
+    shared = replace(worst, proof=proof, helps=[workloads[name] for name in helped])
+    report_list = ReportList(reports)
+    list(report_list)
+
+    assert report_list.summary_with([shared]).fixes[0].key == {"own": best, "shared": shared}[leader].key
 
 
 def test_step_of_simulate_changes_nothing_for_an_abandoned_pod():
