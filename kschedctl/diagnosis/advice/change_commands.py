@@ -50,12 +50,9 @@ def commands_of_step(step: ChangeStep, definitions: Definitions, earlier: Sequen
         if is_all_manual or change in step.manual_changes:
             commands_per_change.append([])
             continue
-        commands = _stateful_set_pvc_commands(change, definitions, earlier_changes=step.changes[:index])
-        if not commands:
-            commands = commands_of_change(
-                change, definitions, step.changes[index + 1 :], [*earlier, *step.changes[:index]]
-            )
-        commands_per_change.append(commands)
+        before, after = step.changes[:index], step.changes[index + 1 :]
+        commands = _stateful_set_pvc_commands(change, definitions, before)
+        commands_per_change.append(commands or commands_of_change(change, definitions, after, [*earlier, *before]))
     return commands_per_change
 
 

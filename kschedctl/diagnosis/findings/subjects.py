@@ -471,11 +471,10 @@ class ChangesBeforeCount(Subject, frozen=True):
 
 
 class DrainedNodes(Subject, frozen=True):
-    """The end of a drain or an upgrade, with the `--timeout` and `--skip-wait-for-delete-timeout` of kubectl."""
+    """The end of a drain or an upgrade, with the `--timeout` of kubectl."""
 
     result: DrainSimulation
     timeout: float | None = None
-    skip_wait_seconds: int = 0
 
 
 class MovedPods(Subject, frozen=True):

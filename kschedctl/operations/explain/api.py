@@ -143,15 +143,13 @@ class ExplainAnswer:
 
     def _listed_reports(self, search: PodSearch) -> Iterator[Explanation]:
         selected = self.selected
-        held_nodes, evictions = selected.held_nodes_note, selected.eviction_note
+        held_nodes, evictions, seconds = selected.held_nodes_note, selected.eviction_note, selected.cordoned_seconds
         # A single report is printed without its List, so it takes over the List's findings.
         is_single = selected.stuck is not None and len(selected.requests) + len(selected.stuck.answers) == 1
         for report in self._reports_on_missing_pods(search):
             summary = with_caveats(report.cluster, held_nodes, evictions if is_single else None)
             recent = evictions.reason if evictions else ""
-            noted = replace(
-                report, cluster=summary, recent_evictions=recent, cordoned_seconds=selected.cordoned_seconds
-            )
+            noted = replace(report, cluster=summary, recent_evictions=recent, cordoned_seconds=seconds)
             yield noted if held_nodes or evictions else report
 
     def _reports_on_missing_pods(self, search: PodSearch) -> Iterator[Explanation]:

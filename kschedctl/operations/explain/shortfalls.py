@@ -85,9 +85,7 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
     for fix in fixes_for_all(cluster, [*pending, *requests], failures.refused):
         is_proven = failures.are_simulated and _holds_for_each_pod(fix, stuck)
         limited = fix if is_proven else limited_by(fix, still_fails)
-        if (
-            limited.record.helped or not fix.record.helped
-        ):  # otherwise, every workload that it seemed to help stays blocked
+        if limited.record.helped or not fix.record.helped:  # otherwise, all that it seemed to help stay blocked
             reports.append(fix_report(limited))
     return reports
 

@@ -22,7 +22,7 @@ from kschedctl.simulation.state.api_state import ApiState
 
 
 class DrainOptions(Struct, frozen=True):
-    """The flags of `kubectl drain`. The simulation runs as if the last two were on; a check reports what they refuse.
+    """The flags of `kubectl drain`. Only checks read the last three. The simulation runs as if they were on.
 
     Attributes:
         force: Delete pods that have no controller.
@@ -37,6 +37,7 @@ class DrainOptions(Struct, frozen=True):
     grace_period: int | None = None
     ignore_daemonsets: bool = True
     delete_emptydir_data: bool = True
+    skips_wait_for_delete: bool = False
 
 
 class DrainAction(StrEnum):

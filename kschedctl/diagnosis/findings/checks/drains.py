@@ -225,7 +225,7 @@ def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
         for pod in filter(None, map(drain.api_state.pod, map(pod_key, awaited_pods)))
         if pod.is_terminating and (has_snapshot_time or pod.metadata.deletion_timestamp == OVERDUE_TIMESTAMP)
     ]
-    if drained_nodes.skip_wait_seconds > 0:
+    if drain.drain_options.skips_wait_for_delete:
         return
     nodes = (drain.api_state.find(Node, pod.spec.node_name) for pod in stuck_pods)
     if lost_pods := [pod for pod, node in zip(stuck_pods, nodes, strict=True) if node and is_unreachable(node)]:

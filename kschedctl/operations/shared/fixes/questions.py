@@ -38,7 +38,7 @@ from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.diagnosis.causes.steps.kinds import NODE_KINDS, FixKind, FixScope
 from kschedctl.diagnosis.causes.steps.step import Steps, changes_of
 from kschedctl.diagnosis.findings.checks.drains import DRAIN_BLOCKED_BY_PDB
-from kschedctl.diagnosis.findings.subjects import SettledCluster
+from kschedctl.diagnosis.findings.subjects import DrainedNodes, SettledCluster
 from kschedctl.errors import UsageError
 from kschedctl.objects.reporting.mismatch import Mismatch
 from kschedctl.objects.reporting.proposal import Proposal
@@ -59,6 +59,7 @@ from kschedctl.simulation.scheduler.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import AddNode, Change, DrainNodes
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
+from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.orders import OrderComparison, Question
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
@@ -331,7 +332,9 @@ class Advice:
 
     def _caveats_of(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
         cluster = self._prepared.cluster
-        return [*cluster.summary.caveats, *cluster.caveats(replace(self._prepared, release=release).settled(result))]
+        settled = replace(self._prepared, release=release).settled(result)
+        drained = [DrainedNodes(result)] if isinstance(result, DrainSimulation) else []
+        return [*cluster.summary.caveats, *cluster.caveats(settled, *drained)]
 
     @best_effort
     def _for_question(self, ask: Ask | None) -> list[Fix]:

@@ -28,6 +28,7 @@ from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.changes.change_text import describe_change
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import with_patches
+from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, changed_cluster
 
@@ -101,6 +102,9 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
 
     def settled(self, simulation_result: SimulationResult, extra_scope: Effects | None = None) -> SettledCluster:
         """Describe the end of the simulation for the checks."""
+        if extra_scope is None and isinstance(drain := simulation_result, DrainSimulation):
+            evicts = not drain.drain_options.disable_eviction and any(pod.is_evictable for pod in drain.pods)
+            extra_scope = Effects(drains=evicts, changes=True)
         return SettledCluster(
             self.cluster.input,
             simulation_result,
