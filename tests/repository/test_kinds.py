@@ -36,6 +36,11 @@ def test_table(row, column): pass
 @pytest.mark.parametrize("row", "ab")
 def test_wide(row, column, layer): pass
 
+@pytest.mark.rotates("column")
+@pytest.mark.parametrize("column", "xy")
+@pytest.mark.parametrize(("row", "verdict"), [("a", "no"), ("b", "yes"), ("c", "no"), ("d", "yes")])
+def test_twins(row, verdict, column): pass
+
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(2))
 def test_sampled(seed): pass
@@ -46,8 +51,10 @@ def test_campaign(seed): pass
 """
 DEFAULT = {"regression", "slow[a]", "sampled[0]", "table[a-x]", "table[b-y]", "table[c-x]"}
 DEFAULT |= {"wide[a-x-p]", "wide[b-y-q]", "wide[a-z-p]"}
+DEFAULT |= {"twins[a-no-x]", "twins[b-yes-y]", "twins[c-no-y]", "twins[d-yes-x]"}
 FULL = DEFAULT | {"table[a-y]", "table[b-x]", "table[c-y]", "slow[b]", "campaign[0]"}
 FULL |= {f"wide[{row}-{column}-{layer}]" for row in "ab" for column in "xyz" for layer in "pq"}
+FULL |= {f"twins[{row}-{column}]" for row in ("a-no", "b-yes", "c-no", "d-yes") for column in "xy"}
 
 
 def run_module(folder, options, **environment):

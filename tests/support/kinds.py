@@ -3,6 +3,8 @@
 import os
 import shutil
 from collections import Counter, defaultdict
+from functools import partial
+from itertools import product
 
 import pytest
 
@@ -69,23 +71,35 @@ def _out_of_turn(items):
         if marker := item.get_closest_marker("rotates"):
             others = {name: repr(value) for name, value in item.callspec.params.items()}
             values = tuple((name, others.pop(name)) for name in marker.args)
-            rows_by_function[item.function][tuple(others.values())][values] = item
+            rows_by_function[item.function][tuple(others.items())][values] = item
     for rows in rows_by_function.values():
-        chosen = set(_in_turn(rows.values()))
+        chosen = set(_in_turn(rows))
         yield from (case for row in rows.values() for case in row.values() if case not in chosen)
 
 
 def _in_turn(rows):
-    """Give each row the values that have run least often. If a value is left over, go through the rows again."""
-    turns = Counter({value: 0 for row in rows for values in row for value in values})
-    is_first_round = True
-    while not all(turns.values()):
-        for row in rows:
-            values = min(row, key=lambda values: sorted(turns[value] for value in values))
-            if is_first_round or not all(turns[value] for value in values):
+    """Choose a case of each row, and further ones until every value has run.
+
+    A row takes the values that have met its own least often. Taking strict turns would give one value all failing rows
+    and the other all healthy ones, in a table where those alternate.
+    """
+    turns = Counter({value: 0 for cases in rows.values() for values in cases for value in values})
+    meetings = Counter()
+
+    def use(values, row):
+        counts = [meetings[pair] for pair in product(values, row)]
+        return -counts.count(0), sum(counts), sorted(turns[value] for value in values)
+
+    for row, cases in rows.items():
+        values = min(cases, key=partial(use, row=row))
+        turns.update(values)
+        meetings.update(product(values, row))
+        yield cases[values]
+    for cases in rows.values():
+        for values, case in cases.items():
+            if not all(turns[value] for value in values):
                 turns.update(values)
-                yield row[values]
-        is_first_round = False
+                yield case
 
 
 def _later_seeds(items):
