@@ -50,7 +50,6 @@ def items(result):
         ({"ready": False}, "unready", "unknown"),
     ],
 )
-@pytest.mark.rotates("owner")
 def test_named_pod_has_its_own_state(owner, fields, state, verdict):
     report = explain("one", down("b1"), WEB, REPLICA_SET, AGENT, s.pod("one", owner, **fields)).report
     assert (report["state"]["name"], report["verdict"], bool(report["blocked"])) == (state, verdict, verdict == "no")

@@ -61,6 +61,7 @@ def outcome(retry_clock):
 
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.rotates("place")
 def test_single_api_server_fault_gives_snapshot_or_clean_error(admin, server, outcome, place, fault):
     server.plan(place, FAULTS[fault])
     assert isinstance(outcome(admin), Snapshot | ClusterError)

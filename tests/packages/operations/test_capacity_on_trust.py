@@ -368,6 +368,7 @@ STRANDED_PODS = {
 @pytest.mark.parametrize("taint", [NOT_READY, UNREACHABLE])
 @pytest.mark.parametrize(("pods", "doubt"), STRANDED_PODS.values(), ids=STRANDED_PODS)
 @pytest.mark.parametrize(("deadline", "hard", "is_doubted"), [(120, 5, True), (120, 6, False), (600, 5, False)])
+@pytest.mark.rotates("taint")
 def test_quota_drops_a_stranded_pod_only_when_it_resyncs(taint, pods, doubt, deadline, hard, is_doubted):
     report = ask("gate", [down(taint), *pods, full_quota("pods", hard)], [with_deadline(web(3, 2), deadline)])
 

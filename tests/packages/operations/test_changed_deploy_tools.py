@@ -34,6 +34,7 @@ def gate(nodes, live, manifest, *, is_snapshot=False):
 @pytest.mark.parametrize(
     ("first", "latest"), [("helm4", "apply"), ("flux", "argo"), ("argo", "helm3"), ("create", "replace")]
 )
+@pytest.mark.rotates("is_snapshot")
 def test_latest_tool_removes_what_it_has_applied(first, latest, is_snapshot):
     live = redeployed(deployed(PAIR, first), TOLERANT, latest)
 

@@ -98,6 +98,7 @@ def test_argo_rollout_has_its_own_deadline(grace, deadline, expected):
         ({"timeout": "soon"}, "late"),
     ],
 )
+@pytest.mark.rotates("options")
 def test_helm_release_waits_for_its_timeout(options, settings, expected):
     assert upgrade(in_place(1, 400), in_place(1, 400, tag=2), options, **settings) == expected
 

@@ -48,6 +48,7 @@ def cluster(*minutes):
         ((1,), (), "no"),
     ],
 )
+@pytest.mark.rotates("command")
 def test_update_of_daemon_set_waits_for_no_node_that_is_about_to_go(in_tmp_path, command, minutes, flags, verdict):
     result = cli.ask_json(f"{command} --no-fixes", cluster(*minutes), [agent("example.com/logs:2")], *flags)
 

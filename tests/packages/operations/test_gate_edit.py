@@ -256,6 +256,7 @@ def test_shared_line_is_edited_only_if_all_its_fields_want_the_value(api_cpu, is
 @NEEDS_HELM
 @pytest.mark.parametrize("values", ["", "# Nothing yet.", "other: {}\n"])
 @pytest.mark.parametrize("defaults", [CHART["chart/values.yaml"], "server:\n  resources: {}\n"])
+@pytest.mark.rotates("defaults")
 def test_default_of_a_chart_is_overridden_in_the_values_file(values, defaults):
     files = CHART | {"prod.yaml": values, "chart/values.yaml": defaults}
 

@@ -45,6 +45,7 @@ def verdict(objects, manifest, cpu):
 @pytest.mark.parametrize("autoscaler", ["no Karpenter", "old status", "group without nodes"])
 @pytest.mark.parametrize("kind", ["Deployment", "Pod"])
 @pytest.mark.parametrize("reason", SPECS)
+@pytest.mark.rotates("kind")
 def test_change_that_fits_on_todays_nodes_passes(autoscaler, kind, reason):
     objects, manifest = forgotten(kind, SPECS[reason])
 

@@ -210,6 +210,7 @@ NEW_OWNERS = {
 
 @pytest.mark.parametrize("form", ["repository", "render", "manifests"])
 @pytest.mark.parametrize(("base", "changes", "stays_down"), NEW_OWNERS.values(), ids=NEW_OWNERS)
+@pytest.mark.rotates("form")
 def test_new_owner_adopts_only_if_it_syncs_by_itself(base, changes, stays_down, form):
     report = gate(base, changes, form)
 

@@ -104,6 +104,7 @@ def tight(replicas=4, cpu=1200, image="app:1"):
         ({"onNodes": [{"workload": key("api"), "nodes": "a1"}]}, [app("web")], [app("api")], {"new"}),
     ],
 )
+@pytest.mark.usefixtures("without_fixes")
 def test_failure_of_the_base_counts_only_if_it_gets_worse(gate, expect, base, head, expected):
     done, result = gate(base, head, expect=expect)
 

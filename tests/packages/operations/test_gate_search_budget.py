@@ -36,6 +36,7 @@ def test_meter_counts_all_work_whatever_the_number_of_jobs():
     [(CLUSTER, 10, 500), (CLUSTER, 2, 1800), (SHORT_ALREADY, 10, 500)],
     ids=["more replicas", "more cpu", "short already"],
 )
+@pytest.mark.rotates("options")
 def test_known_losses_cost_no_tested_first_step(options, cluster, replicas, cpu, monkeypatch):
     case = Case(f"gate --survive nodes=1 {options}", cluster, [m.deployment("web", replicas, m.pod_spec(cpu))])
 

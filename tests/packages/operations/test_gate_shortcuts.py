@@ -122,6 +122,7 @@ def test_trials_build_no_report(gate, monkeypatch):
 
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("max_cycles", [0, 10**6])
+@pytest.mark.rotates("seed")
 def test_size_is_called_the_largest_only_if_the_next_fails(gate, monkeypatch, seed, max_cycles):
     base, head = growth_in_short_pool(seed)
     monkeypatch.setattr(largest_size, "_CYCLES_TO_STEP_UP", max_cycles)

@@ -32,6 +32,7 @@ def verdict(command, replicas, spec, *, is_dead, others=()):
 @pytest.mark.parametrize("others", [[], [m.deployment("api", 1, m.pod_spec(100))]], ids=["alone", "with another"])
 @pytest.mark.parametrize("replicas", [1, 2])
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate"])
+@pytest.mark.rotates("command")
 def test_unchanged_manifest_fails_until_the_node_or_the_toleration_is_repaired(command, replicas, others):
     assert verdict(command, replicas, TOLERANT, is_dead=True, others=others) == "no"
     assert verdict(command, replicas, TOLERANT, is_dead=False, others=others) == "yes"

@@ -30,6 +30,7 @@ def update(kind, quota, *other_objects):
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate"])
 @pytest.mark.parametrize("quota", ["1500m", "1499m"])
 @pytest.mark.parametrize("kind", WORKLOADS)
+@pytest.mark.rotates("command")
 def test_deleted_pods_release_their_quota(ask, kind, quota, command):
     _, report = ask(f"{command} web.json -c cluster.json --no-fixes", **update(kind, quota))
     assert report["verdict"] == ("yes" if quota == "1500m" and kind != "maxSurge" else "no")

@@ -62,6 +62,7 @@ def test_each_node_is_in_one_row_with_all_its_reasons(case):
 
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
 @pytest.mark.parametrize("case", COMMANDS.values(), ids=COMMANDS)
+@pytest.mark.rotates("output")
 def test_every_format_has_what_the_node_has(case, output):
     facts_of(case)
     has_row_per_node = case is COMMANDS["explain"] and output == "wide"

@@ -42,6 +42,7 @@ AVAILABLE = {"status": {"phase": "Available"}}
         pytest.param([pvc(""), CLASS], [pvc("fast"), USER], 0, id="recreated PVC"),
     ],
 )
+@pytest.mark.rotates("command")
 def test_every_command_applies_nodes_quotas_and_storage_the_same_way(ask, command, cluster, applied, code):
     recreate = "--allow-caveat apply-rejected"  # a PVC's class is immutable
     assert ask(f"{command} m.json -c c.json {recreate}", c=[*SMALL, *cluster], m=applied)[0] == code

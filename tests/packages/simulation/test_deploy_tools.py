@@ -47,6 +47,7 @@ def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expecte
 @pytest.mark.parametrize("events", ["Skip", "SyncFail", "PostDelete", "PreDelete", "presync"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate -f"])
 @pytest.mark.usefixtures("certain_answers")
+@pytest.mark.rotates("command")
 def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):
     chart = [web(), argo_hook(events, "9")]
     assert ask(f"{command} chart.json -c cluster.json", cluster=CLUSTER, chart=chart)[0] == 0
@@ -158,6 +159,7 @@ def prune(ask):
         ({"helm.sh/hook": "pre-install"}, 1),
     ],
 )
+@pytest.mark.usefixtures("without_fixes")
 def test_pruned_workload_frees_capacity_unless_it_is_kept_or_pruned_later(prune, annotations, expected):
     assert prune([annotated(deployment("old", 3), annotations)], [web()])[0] == expected
 

@@ -71,6 +71,7 @@ def assumed_paths(report):
     ],
 )
 @pytest.mark.usefixtures("certain_answers")
+@pytest.mark.rotates("command")
 def test_omitted_field_is_supplied_and_reported(command, cluster, spec, verdict, path):
     report = report_from_yaml(f"{command} --no-fixes", cluster, new_pod(**spec))
     assert (report["verdict"], path in assumed_paths(report)) == (verdict, True)
@@ -116,6 +117,7 @@ def test_anti_affinity_never_passes_for_lack_of_a_hostname_label(nodes, replicas
         ),
     ],
 )
+@pytest.mark.rotates("command")
 def test_field_that_cannot_be_supplied_is_the_cause_and_gets_no_fix(command, nodes, spec, path):
     report = report_from_yaml(command, nodes, new_pod(**spec))
     cause = report["blocked"][0]["cause"]

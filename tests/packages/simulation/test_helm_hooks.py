@@ -10,6 +10,7 @@ from tests.support.releases import CLUSTER, RUNNING, SIMULATE, as_pod, helm_hook
 @pytest.mark.parametrize("events", ["test", "test-success", "pre-delete, post-delete", "pre-rollback", "pre-upgrade"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate gate.json -f"])
 @pytest.mark.usefixtures("certain_answers")
+@pytest.mark.rotates("command")
 def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
     files = {
         "cluster": CLUSTER,

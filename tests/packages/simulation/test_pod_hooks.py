@@ -179,6 +179,7 @@ def test_hook_acts_on_both_sides_of_a_comparison(answer, register, controller, p
 @pytest.mark.parametrize("controller", [Holds, Refuses])
 @pytest.mark.parametrize("output", ["table", "markdown", "html"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity", "gate release.json -f"])
+@pytest.mark.rotates("output")
 def test_every_format_names_the_blocker(answer, register, controller, command, output):
     answer("simulate", release=scenario({"schedulable": "all"}))
     register(controller)

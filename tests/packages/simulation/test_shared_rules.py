@@ -133,6 +133,7 @@ def default_class(mode):
 @pytest.mark.parametrize("command", ["explain", "simulate -f", "capacity --target 1"])
 @pytest.mark.parametrize("mode", ["Immediate", "WaitForFirstConsumer"])
 @pytest.mark.parametrize("volume", [USES_CLAIM, {"name": "d", "ephemeral": {"volumeClaimTemplate": {"spec": CLAIM}}}])
+@pytest.mark.rotates("command")
 def test_new_pvc_gets_the_default_storage_class(ask, command, mode, volume):
     release = [manifest("PersistentVolumeClaim", spec=CLAIM), pod("p", cpu="1", volumes=[volume])]
     assert ask(f"{command} m.json -c c.json", c=[*NODES, default_class(mode)], m=release)[0] == 0

@@ -67,6 +67,7 @@ def cluster(cpu):
         pytest.param(web(image="app:2"), 1, id="image"),
     ],
 )
+@pytest.mark.rotates("source")
 def test_only_a_real_template_change_starts_a_rollout(ask, source, manifest, code):
     ask("snapshot convert c.json -o snapshot.json", c=cluster("2"))
     result, report = ask(f"simulate -c {source} -f m.json", m=manifest)

@@ -75,6 +75,7 @@ def answer(ask):
         (SpareNode, "capacity pod.json --target 1"),
     ],
 )
+@pytest.mark.usefixtures("without_fixes")
 def test_custom_controller_that_adds_a_node_makes_every_command_pass(answer, register, controller, command):
     assert answer(f"{command} -c c.json")[0] == 1
     register(controller)

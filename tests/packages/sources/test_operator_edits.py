@@ -187,12 +187,14 @@ def apply(name, release, route, *, expands=False):
         ("job", "pytorchReplicaSpecs.Master.template.spec.containers.0.image", "app:2", 2),
     ],
 )
+@pytest.mark.rotates("route")
 def test_edit_that_pods_show(name, path, value, code, route):
     assert apply(name, [edited(name, path, value)], route).exit_code == code
 
 
 @pytest.mark.parametrize("route", ["base", "live"])
 @pytest.mark.parametrize("name", RESOURCES)
+@pytest.mark.rotates("route")
 def test_unknown_field_is_named_without_its_value(name, route):
     result = apply(name, [edited(name, "novelty", "hunter2")], route)
     assert (result.exit_code, "spec.novelty" in result.stdout, "hunter2" in result.stdout) == (2, True, False)

@@ -88,6 +88,7 @@ def test_built_in_rows_are_valid_files_with_sources(file):
 
 
 @pytest.mark.parametrize("name", OPERATORS)
+@pytest.mark.usefixtures("without_fixes")
 def test_installation_needs_room_for_its_pods(name):
     release = OPERATORS[name][0]("4Gi")
     assert [gate(nodes(memory), release).exit_code for memory in ("4Gi", "4095Mi")] == [0, 1]
@@ -210,6 +211,7 @@ def test_only_a_changed_resource_needs_room_to_surge(resource, code):
         ({"backup": {"resources": size("1Gi")}}, 2),
     ],
 )
+@pytest.mark.usefixtures("without_fixes")
 def test_own_row_reads_resources_replicas_placement_and_storage(spec, code):
     storage = [{"size": "/spec/disk", "storageClassName": "/spec/class"}]
     path = rows({"replicas": "/spec/size", "resources": "/spec/resources", "placement": "/spec", "storage": storage})

@@ -69,7 +69,6 @@ def live_workload(kind, spec):
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 @pytest.mark.parametrize(("spec", "expected"), [(SPEC, {"blocker"}), (PROBED, set())])
-@pytest.mark.rotates("form")
 def test_omitted_field_is_decided(form, kind, spec, expected):
     store([*live_workload(kind, spec), *policy("p", ["pods"], HAS_PROBE)], form)
     assert weights("check") == expected

@@ -155,7 +155,6 @@ def with_deadline(kind, seconds, cpu):
 @pytest.mark.parametrize("autoscaler", AUTOSCALERS.values())
 @pytest.mark.parametrize("kind", ["Job", "CronJob", "Deployment"])
 @pytest.mark.parametrize(("seconds", "cpu", "expected"), [(60, 3000, "unknown"), (300, 3000, None), (60, 500, None)])
-@pytest.mark.rotates("kind")
 def test_short_deadline_may_end_before_a_new_node_starts(autoscaler, kind, seconds, cpu, expected):
     node = a.node("g1", gpus=0)
     cluster = [node, *autoscaler([node], 5), m.pod("other", m.pod_spec(3000, nodeName="g1"))]

@@ -56,6 +56,7 @@ def causes(report):
 @pytest.mark.parametrize("command", DRAINS)
 @pytest.mark.parametrize("rule", [EVICTION, ("UPDATE", "nodes")], ids=["eviction", "cordon"])
 @pytest.mark.parametrize(("expression", "verdict"), VERDICTS)
+@pytest.mark.rotates("rule")
 def test_policy_decides_a_drain(command, rule, expression, verdict):
     report = report_of(command, *WEB, *policy(expression, *rule))
 
