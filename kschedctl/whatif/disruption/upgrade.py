@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import nullcontext
 from copy import copy
 from functools import partial
 
@@ -21,7 +20,6 @@ from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOpti
 from kschedctl.simulation.eviction.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.nodes.lifecycle import add_nodes, remove_nodes
 from kschedctl.simulation.pods.tracked_pod import PodOrigin, TrackedPod
-from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.state.api_state import ApiState
@@ -95,8 +93,7 @@ class UpgradeSimulation(DrainSimulation):
         self.recovers_after_step = False
         self.exhausted_pdbs = [] if options.disable_eviction else _exhausted_pdbs(self.api_state, pools)
         self._already_pending_workloads = {tracked_pod.workload for tracked_pod in self._already_pending_pods}
-        # Another loop inspects each failure at once, and may keep its rows, which must then be those of real nodes.
-        with simulator.informer.removing_many_nodes() if simulator.make_loop is InFlightLoop else nullcontext():
+        with simulator.removing_many_nodes():
             for pool in pools:
                 if not self._upgrade(pool, first_zone):
                     break

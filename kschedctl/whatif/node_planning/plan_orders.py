@@ -99,6 +99,7 @@ class PlanOrders:
                 self._observer.progress("orders of events verified", done_count, len(orders) + 1)
                 if next(fails):
                     return problem_here(order)
+        vars(self).pop("_moves", None)  # it holds a copy of the cluster, and the report needs another
         return None
 
     def holds_in_arrays(self, order: EventOrder, has_problem: Callable[[Simulator], object]) -> bool:

@@ -3,6 +3,7 @@
 from contextlib import nullcontext
 
 from kschedctl.control_plane.scheduler.cache import state
+from kschedctl.control_plane.scheduler.cache.node_operations import NodeOperations
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.changes.replace_pool import ReplacePool
@@ -15,12 +16,12 @@ from tests.support.cases import labeled, parsed
 from tests.support.check_clusters import generated
 
 
-def simulated(seed, spec):
+def simulated(seed, spec, **reporting):
     objects = generated(seed, (4, 6))[1]
     pool = {"eks.amazonaws.com/nodegroup": "general"}
     nodes = [labeled(obj, pool) for obj in objects if obj["kind"] == "Node"]
     loaded = session(parsed(*nodes, *(obj for obj in objects if obj["kind"] != "Node")), score_single=False)
-    return simulate(loaded, loaded.scheduler.options, spec)
+    return simulate(loaded, loaded.scheduler.options, spec, **reporting)
 
 
 def placements(result):
@@ -58,3 +59,17 @@ def test_move_places_pods_as_with_a_new_node_table(sample_size, monkeypatch):
 
     assert list(map(after_move, seeds)) == with_shortcut
     assert any(moved for moved, _ in with_shortcut)
+
+
+def test_move_with_an_inspector_rebuilds_the_node_table_no_more_often(monkeypatch):
+    """The undo journal keeps each table, which takes gigabytes if a large pool is replaced."""
+    set_nodes = NodeOperations.set_nodes
+
+    def rebuild_count(**reporting):
+        calls = []
+        monkeypatch.setattr(NodeOperations, "set_nodes", lambda *arguments: calls.append(set_nodes(*arguments)))
+        result = simulated(0, SimulationSpec(changes=[ReplacePool("general", count=1)]), **reporting)
+        assert len(result.api_state.pool_moves[0].removed) > 1
+        return len(calls)
+
+    assert rebuild_count(inspector=lambda _: lambda decision: None) == rebuild_count()

@@ -101,6 +101,7 @@ def comparing_nodes_for_each_workload(monkeypatch):
         ("check --orders 1", tight_cluster, checking_everything_again),
         ("check --orders 1 --no-fixes", tight_cluster, filtering_with_plugins),
         ("drain main --replace --autoscale --orders 2 --no-fixes", tight_cluster, rebuilding_after_each_node),
+        ("simulate --replace-pool main=2 --orders 1", tight_cluster, rebuilding_after_each_node),
         ("plan --shrink --orders 1", two_pools, ignoring_pools),
         ("plan --grow 40% --orders 3 --no-fixes", crowded_pool, confirming_the_plan_again),
         ("capacity --orders 1 --no-fixes", crowded_pool, diagnosing_every_loss),
