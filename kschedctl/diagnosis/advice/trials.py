@@ -139,8 +139,10 @@ class Trials:
             inputs = self._inputs_with(steps)
             self._runs_left -= 1
             with metered() as meter:
-                result = self._results[key] = question.run(inputs.session, self.question.options, inputs.spec)
-            self._charge(self._estimate_cycles(meter.cycles))
+                try:
+                    result = self._results[key] = question.run(inputs.session, self.question.options, inputs.spec)
+                finally:  # a run that does not converge is the dearest of all
+                    self._charge(self._estimate_cycles(meter.cycles))
             self._cycles_per_run = max(self._cycles_per_run, self._estimate_cycles(len(result.tasks)))
         return self._results[key]
 
