@@ -15,6 +15,8 @@ from typing import Final
 import msgspec
 
 from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, pod_ordinal
 from kschedctl.control_plane.workloads.workload import uses_on_delete_strategy
 from kschedctl.diagnosis.advice.change_commands import commands_of_change, edits_claim_templates
 from kschedctl.diagnosis.advice.definitions import Definitions, change_target
@@ -40,6 +42,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.text.phrases import format_names, join_sentences, plural
 from kschedctl.objects.well_known import CORDON_TAINT
+from kschedctl.simulation.state.api_state import ApiState
+from kschedctl.simulation.workloads.stateful_set_pods import StatefulSetPods
 from kschedctl.whatif.changes.changes import Change, Cordon, Delete, EvictPod, LabelNodes, TaintNodes
 from kschedctl.whatif.changes.immutable_patches import is_recreated_by, with_recreation
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, reference_key
@@ -186,7 +190,22 @@ def pod_deletions(pods: Iterable[Pod]) -> list[Change]:
 def with_unstarted_pods_deleted(changes: Sequence[Change], key: WorkloadKey, definitions: Definitions) -> list[Change]:
     """Extend the changes of a pod template. A StatefulSet replaces no pod that has a node but has yet to start."""
     pods = definitions.cluster.descendant_pods(key) if changes and key.kind == "StatefulSet" else ()
-    return merged_changes([*changes, *pod_deletions(pod for pod in pods if pod.status.phase == "Pending")])
+    unstarted = [pod for pod in pods if pod.status.phase == "Pending"]
+    return merged_changes([*changes, *pod_deletions(_not_replaced(unstarted, Reference(*key), definitions))])
+
+
+def _not_replaced(pods: list[Pod], owner: Reference, definitions: Definitions) -> list[Pod]:
+    """Leave out the pods that a live StatefulSet deletes as soon as its template changes.
+
+    The other pods would wait until those are ready, which may take a quorum that no simulation shows.
+    """
+    stateful_set = None if definitions.file_of(owner) else definitions.live_object(owner)
+    if not (pods and isinstance(stateful_set, StatefulSet) and definitions.admission):
+        return pods
+    api_state = ApiState([stateful_set, *definitions.cluster.descendant_pods(owner.key, finished=True)])
+    api_state.configure(definitions.admission.session)
+    sync = StatefulSetPods(api_state, stateful_set).next_sync(desired_ordinals(stateful_set), is_available=is_ready)
+    return [pod for pod in pods if pod_ordinal(pod.name) not in sync.outdated]
 
 
 def merged_changes(changes: Sequence[Change]) -> list[Change]:
@@ -257,7 +276,7 @@ def patch_changes(target: Reference, operations: Sequence[Operation], definition
         if is_live:
             changes += _job_changes(target, operations, definitions)
     elif target.kind in _KEEP_PENDING_PODS or (isinstance(obj, DaemonSet) and uses_on_delete_strategy(obj)):
-        changes += pod_deletions(definitions.pending_pods(target))
+        changes += pod_deletions(_not_replaced(definitions.pending_pods(target), target, definitions))
     return changes
 
 

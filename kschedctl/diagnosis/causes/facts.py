@@ -65,6 +65,7 @@ class Origin(Struct, frozen=True):
         hint: Advice on how to change the requirement.
         remarks: Further facts about the requirement.
         clause: Words for the whole rejection, if `owner` shows more than the filter's reason does.
+        summary: What is wrong with a PVC, without its name. Workloads share a cause only if that is equal.
         is_on_one_host: Whether the requirement is a local volume, which no new node can reach.
         bound_claim: The PVC whose bound volume sets the requirement, and the pod's other PVCs in the same place.
         immediate_class: The StorageClass that placed that volume without regard to the pod, if one did.
@@ -94,6 +95,7 @@ class Origin(Struct, frozen=True):
     hint: str = ""
     remarks: tuple[Remark, ...] = ()
     clause: str = ""
+    summary: str = ""
     is_on_one_host: bool = False
     bound_claim: str = ""
     immediate_class: str = ""

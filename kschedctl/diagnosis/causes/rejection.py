@@ -249,8 +249,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def summary(self) -> str:
         """Word the main obstacle without naming nodes or PVCs, so that workloads with one cause get one summary."""
-        if self.origin.is_static_binding:
-            return "no existing PV matches a PVC"
+        if self.origin.is_static_binding or self.origin.summary:
+            return self.origin.summary or "no existing PV matches a PVC"
         nodes = "the DaemonSet's nodes" if self.origins.daemon_set else "the usable nodes"
         generic_values = {"nodes": nodes, "nodes_are": f"{nodes} are", "holder": "", "claim": "a PVC"}
         summary = wording_of(self.main).clause.format_map(self._values | generic_values)

@@ -20,7 +20,8 @@ from kschedctl.reports.diagnostic.subject import Answer, Offer, ScreenSubject
 from kschedctl.reports.fixes.model import FixReport
 from kschedctl.reports.layout.advice import Advice
 from kschedctl.reports.layout.diagnostic import MAX_SHOWN_STEPS, NextStep, ShownEdit, ShownIn, Statement, StepAction
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.reports.recency import Staleness
 
 if TYPE_CHECKING:
     from kschedctl.reports.diagnostic.causes import StatedCause
@@ -121,7 +122,7 @@ def _for_cause(subject: ScreenSubject, answer: Answer, causes: Sequence[StatedCa
     overview = subject.overview
     fixes = fixes_for(cause, answer.shown_fixes)
     if overview and overview.first_row:
-        fixes.sort(key=lambda fix: not _suits_row(fix, overview.first_row))
+        fixes.sort(key=lambda fix: not _suits_row(fix, overview.first_row, answer.blocked))
     leading_count = _count_before_advice(fixes, cause)
     other_workloads = {entry.workload for entry in answer.blocked if cause.entries} - cause.workloads
     steps = []
@@ -150,10 +151,11 @@ def _serves(fix: FixReport, cause: StatedCause) -> bool:
     return not (workloads and workloads < set(map(named_workload, fix.remaining)))
 
 
-def _suits_row(fix: FixReport, workloads: Sequence[NamedObject]) -> bool:
-    """Return whether a fix is about a row's workloads alone, or is one change that is enough for all rows."""
+def _suits_row(fix: FixReport, workloads: Sequence[NamedObject], blocked: Sequence[Blocked]) -> bool:
+    """Return whether a fix is about a row's workloads alone, or is one change for all rows, which are all wanted."""
     is_for_row = fix.proof != "one-pod" and set(fix.helps) == set(workloads)
-    return is_for_row or (fix.is_complete and len(fix.steps) <= 1)
+    are_wanted = not any(Staleness.of(entry).is_forgotten for entry in blocked)
+    return is_for_row or (fix.is_complete and len(fix.steps) <= 1 and are_wanted)
 
 
 def _concerns_root(fix: FixReport, cause: StatedCause) -> bool:

@@ -1,5 +1,7 @@
 """An abandoned pod hides nothing that has just broken, and a summary counts or claims what it says."""
 
+from itertools import combinations_with_replacement
+
 import pytest
 from msgspec.structs import replace
 
@@ -8,6 +10,7 @@ from kschedctl.reports.check import overview
 from kschedctl.reports.check.rows import risk_rows
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.report_list import ReportList
+from kschedctl.writers.default_view import summarize
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
@@ -117,6 +120,43 @@ def test_partial_fix_for_one_item_of_a_list_follows_the_best_of_that_item(proof,
     list(report_list)
 
     assert report_list.summary_with([shared]).fixes[0].key == {"own": best, "shared": shared}[leader].key
+
+
+@pytest.mark.parametrize(("age", "leader"), [(12 * DAY, "own"), (3 * DAY, "shared")])
+def test_one_change_for_all_rows_leads_unless_a_row_is_abandoned(age, leader):
+    write_list("cluster.json", [*NODES, *stuck("aaa", TYPO, age), *stuck("web", m.pod_spec(4500), 20)])
+    reports = explain_selection(Cluster.load("cluster.json"), ExplainQuestion(suggest=True)).reports
+    workloads = {entry.workload.name: entry.workload for report in reports for entry in report.blocked_workloads}
+    best, *_, worst = next(report.fixes for report in reports if workloads["web"] in report.fixes[0].helps)
+    fixes = {
+        "shared": replace(worst, proof="passes", helps=list(workloads.values())),
+        "own": replace(best, proof="partial"),
+    }
+
+    def first_step(*fixes):
+        return summarize(*reports, fixes=fixes).steps[0].text
+
+    assert first_step(*fixes.values()) == first_step(fixes[leader])
+
+
+UNUSABLE_CLAIMS = {
+    "missing": lambda name: [],
+    "terminating": lambda name: [s.aged(s.pvc(name, volumeName=name), 30, deletionTimestamp=s.ago(5))],
+    "without its PV": lambda name: [s.pvc(name, volumeName=name) | {"status": {"phase": "Pending"}}],
+    "without its class": lambda name: [s.pvc(name, storageClassName="gone")],
+    "not provisioned": lambda name: [s.pvc(name, storageClassName="eager")],
+}
+
+
+@pytest.mark.parametrize(("first", "second"), list(combinations_with_replacement(UNUSABLE_CLAIMS, 2)))
+def test_pvcs_share_a_cause_only_if_the_same_is_wrong_with_them(first, second):
+    cluster = [*NODES, m.manifest("storage.k8s.io/v1", "StorageClass", "eager", provisioner="disk.example.com")]
+    for name, fault in {"api": first, "web": second}.items():
+        cluster += [*stuck(name, s.with_pvc(name), age=20), *UNUSABLE_CLAIMS[fault](name)]
+
+    blocked = cli.ask_json("explain --no-fixes", cluster).report["blocked"]
+
+    assert (len(blocked), len({entry["cause"]["key"] for entry in blocked})) == (2, len({first, second}))
 
 
 def test_step_of_simulate_changes_nothing_for_an_abandoned_pod():

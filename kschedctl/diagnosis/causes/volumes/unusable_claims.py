@@ -56,6 +56,7 @@ def missing_claim_origin(cause: Cause, objects: ObjectStore) -> Iterator[Origin]
     if cause.name:
         yield Origin(
             clause=f"it mounts PVC {cause.namespace}/{cause.name}, which was not found",
+            summary="a PVC was not found",
             hint=f"Create PVC {cause.name}, or correct claimName. If it exists, add it to the input",
             commands=(kubectl_command("get", "pvc", namespace=cause.namespace),),
             remarks=tuple(_namesake_remarks(cause.name, objects)),
@@ -106,7 +107,8 @@ def _terminating_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore
         if volume is None or volume.spec.persistent_volume_reclaim_policy != "Retain":
             hint = f"To keep its data, set the reclaim policy of its PV to Retain now. {hint}"
             commands.append(retain_command(claim.spec.volume_name))
-    yield Origin(clause=f"its PVC {claim.name} is being deleted", hint=hint, commands=tuple(commands))
+    clause = f"its PVC {claim.name} is being deleted"
+    yield Origin(clause=clause, summary="a PVC is being deleted", hint=hint, commands=tuple(commands))
 
 
 def with_claim_holders(origin: Origin, attempt: FailedAttempt) -> Origin:
@@ -137,6 +139,7 @@ def _unbound_claim_origins(claim: PersistentVolumeClaim, objects: ObjectStore) -
     if claim.spec.volume_name and volume is None:
         yield Origin(
             clause=f"PVC {claim.name} names PV {claim.spec.volume_name}, which was not found",
+            summary="a PVC names a PV that was not found",
             hint=f"Create PV {claim.spec.volume_name}, or recreate the PVC with the volumeName of an existing PV",
         )
     if not claim.spec.volume_name:  # No volume is provisioned for a PVC that names its PV.
@@ -162,12 +165,12 @@ def _storage_class_origin(claim: PersistentVolumeClaim, trace: ClaimTrace, objec
         if missing_default := missing_default_texts(claim, objects):
             problem = f"sets no storageClassName, and {missing_default.clause}"
             hint = missing_default.hint
-        clause = f"{subject} {problem}"
         yield Origin(
             owner=named(claim),
             field="spec.storageClassName",
             hint=hint,
-            clause=clause,
+            clause=f"{subject} {problem}",
+            summary="a PVC has no usable StorageClass",
             recurs=missing_default is not None,
             commands=(kubectl_command("get", "storageclass"),),
         )

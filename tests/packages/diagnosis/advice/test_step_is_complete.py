@@ -9,6 +9,7 @@ import pytest
 from kschedctl.diagnosis.advice.trials import Trials
 from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.whatif.node_planning.own_node_types import own_node_types
+from tests.support import cli
 from tests.support import manifests as m
 from tests.support.builders import made, node, pod
 from tests.support.cases import Case
@@ -85,6 +86,27 @@ PARALLEL = {"podManagementPolicy": "Parallel"}
 def test_template_change_comes_with_the_deletion_that_it_needs(command, objects, is_deleted):
     step = result(command, [m.node("a1"), *objects])["cause"]["nextStep"]
     assert ("delete the pending pod" in step) == is_deleted
+
+
+@pytest.mark.parametrize(
+    ("fields", "version", "deleted"),
+    [
+        ({}, "1.37", ["db-0", "db-1"]),
+        (PARALLEL | ON_DELETE, "1.37", ["db-0", "db-1"]),
+        (PARALLEL, "1.34", ["db-0"]),  # The controller would wait until db-1 is ready, which may need a quorum.
+        (PARALLEL, "1.35.0", ["db-0", "db-1"]),  # They have used up maxUnavailable.
+        (PARALLEL, "1.37", []),
+    ],
+)
+def test_fix_deletes_the_pending_replicas_that_their_controller_does_not_replace_at_once(fields, version, deleted):
+    stateful_set, first = pending_replica(ELSEWHERE, **fields)
+    stateful_set["spec"]["replicas"] = 2
+    second = first | {"metadata": first["metadata"] | {"name": "db-1"}}
+
+    report = cli.ask_json(f"explain --kubernetes-version {version}", [m.node("a1"), stateful_set, first, second]).report
+
+    fix = next(fix for fix in report["fixes"] if fix["changes"][0]["object"]["kind"] == "StatefulSet")
+    assert (fix["proof"], [change["object"]["name"] for change in fix["changes"][1:]]) == ("passes", deleted)
 
 
 @both_commands
