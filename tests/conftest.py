@@ -38,6 +38,8 @@ CORPUS_FOLDERS = ("conformance", "live", "controllers", "controllers-1.37")
 
 # NumPy's idle linear algebra threads would compete with the other workers.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+# A short run of Helm spends a third of its time on collecting garbage.
+os.environ.setdefault("GOGC", "400")
 
 # Show the compared values when an assertion of this helper fails.
 pytest.register_assert_rewrite("tests.support.twin_clusters")

@@ -49,6 +49,17 @@ def _skip_without(missing):
         pytest.skip(f"needs {', '.join(missing)}")
 
 
+def one_of_each_kind(rows, kinds_of, id_of):
+    """Return the rows as parameters. A row is slow if earlier ones have all its kinds."""
+    seen = set()
+    parameters = []
+    for row in rows:
+        marks = pytest.mark.slow if seen.issuperset(kinds_of(row)) else ()
+        parameters.append(pytest.param(row, id=id_of(row), marks=marks))
+        seen.update(kinds_of(row))
+    return parameters
+
+
 def left_out(items, *, is_full, has_all_seeds):
     """Return the cases that a run does not select."""
     dropped = set() if has_all_seeds else set(_later_seeds(items))

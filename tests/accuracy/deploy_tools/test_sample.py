@@ -6,13 +6,18 @@ import pytest
 
 from tests.accuracy.deploy_tools import compare, generate
 from tests.accuracy.record_files import read_records
+from tests.support.kinds import one_of_each_kind
 
 pytestmark = pytest.mark.usefixtures("without_fixes")
 
 RECORDS = read_records(Path(__file__).with_name("sample.jsonl.xz"))
 
 
-@pytest.mark.parametrize("record", RECORDS, ids=lambda record: f"{record['tool']}-{record['seed']}")
+def kinds_of(record):
+    return {(record["tool"], record["history"], compare.succeeds(record))}
+
+
+@pytest.mark.parametrize("record", one_of_each_kind(RECORDS, kinds_of, "{0[tool]}-{0[seed]}".format))
 def test_gate_agrees_with_the_deploy_tool(record, tmp_path):
     assert compare.classify(record, compare.predict(record, tmp_path)) in ("both pass", "both fail", "unknown, fails")
 

@@ -23,13 +23,15 @@ GROUPS = [group for groups in INVENTORY.values() for group in groups]
 
 def rows_and_kinds():
     for name, row in ROWS.items():
-        marks = [] if name == "healthy" else [pytest.mark.rotates("kind")]
-        yield from (pytest.param(name, kind, marks=marks) for kind in row.kinds)
+        marks = [] if name == "healthy" else [pytest.mark.rotates("kind", "half")]
+        yield from (pytest.param(name, kind, half, marks=marks) for kind in row.kinds for half in range(2))
 
 
-@pytest.mark.parametrize(("row", "kind"), list(rows_and_kinds()))
-def test_every_question_gets_the_real_verdict(tmp_path, row, kind):
-    cells = matrix.replay(row, kind, tmp_path)
+@pytest.mark.parametrize(("row", "kind", "half"), list(rows_and_kinds()))
+def test_every_question_gets_the_real_verdict(tmp_path, row, kind, half):
+    asked = [column for column in COLUMNS if matrix.expected_verdict(row, kind, column)]
+
+    cells = matrix.replay(row, kind, tmp_path, asked[half::2])
 
     assert cells
     if row in KNOWN_GAPS:

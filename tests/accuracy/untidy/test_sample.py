@@ -8,11 +8,16 @@ import pytest
 from tests.accuracy.record_files import read_records
 from tests.accuracy.untidy import clock, compare, generate
 from tests.accuracy.untidy.states import STATES
+from tests.support.kinds import one_of_each_kind
 
 RECORDS = read_records(Path(__file__).with_name("sample.jsonl.xz"))
 
 
-@pytest.mark.parametrize("record", RECORDS, ids=lambda record: str(record["seed"]))
+def kinds_of(record):
+    return {(compare.real_outcome(record), state) for state in record["states"]}
+
+
+@pytest.mark.parametrize("record", one_of_each_kind(RECORDS, kinds_of, lambda record: str(record["seed"])))
 def test_gate_passes_only_the_releases_that_fit(record, tmp_path):
     comparison = compare.compare(record, tmp_path)
 

@@ -37,6 +37,7 @@ def is_doubted(owner, base, head, options=""):
         pytest.param("200m", "", False, id="chart that does not read the version"),
     ],
 )
+@pytest.mark.rotates("owner")
 def test_changed_chart(owner, head_cpu, options, expected):
     base = repository(owner, head_cpu.replace("200m", "100m"))
     assert is_doubted(owner, base, repository(owner, head_cpu), options) == expected

@@ -35,6 +35,7 @@ def options_of_commands(text):
 
 @pytest.mark.parametrize("command", ["explain", "gate"])
 @pytest.mark.parametrize("output", ["wide", "json"])
+@pytest.mark.rotates("command")
 def test_command_has_context_and_kubeconfig(question, kubeconfig, command, output):
     result = cli.run(command, *question, "-o", output, exit_codes=cli.ANY_VERDICT)
     assert options_of_commands(result.stdout) == {f"--context admin --kubeconfig {kubeconfig} "}
@@ -107,6 +108,7 @@ def test_quoted_text_is_neither_a_command_nor_an_option():
 
 @pytest.mark.parametrize("command", ["explain", "gate"])
 @pytest.mark.parametrize("has_second_file", [False, True])
+@pytest.mark.rotates("command")
 def test_only_terminal_and_json_name_the_files_of_the_variable(question, monkeypatch, command, has_second_file):
     Path(question[-1]).rename("staging.yaml")
     if has_second_file:

@@ -69,6 +69,7 @@ def test_no_feature_gate_is_inferred_without_pod_groups(admin: Connection) -> No
 
 
 @pytest.mark.parametrize("server", [DEFAULT, GROUPS], indirect=True)
+@pytest.mark.usefixtures("without_fixes")
 def test_pending_pod_messages_match_real_kube_scheduler(admin: Connection) -> None:
     cluster = Cluster.of(read_cluster(admin, NOW), ())
     answers = list(explain_pending(cluster))

@@ -209,6 +209,7 @@ def test_old_daemon_pods_sleep_before_they_stop(old_handler, new_handler, expect
 
 @pytest.mark.parametrize("options", ["--base old.json", "--only-new"])
 @pytest.mark.parametrize(("unavailable", "expected"), [("100%", "late"), (2, "late"), (1, "yes")])
+@pytest.mark.rotates("options")
 def test_wait_is_old_only_if_no_more_pods_are_late(options, unavailable, expected):
     new = in_place(4, 900, tag=2, strategy={"rollingUpdate": {"maxSurge": 0, "maxUnavailable": unavailable}})
 
@@ -217,6 +218,7 @@ def test_wait_is_old_only_if_no_more_pods_are_late(options, unavailable, expecte
 
 @pytest.mark.parametrize("options", ["--base old.json", "--only-new"])
 @pytest.mark.parametrize(("live_deadline", "expected"), [(3600, "late"), (930, "late"), (880, "yes")])
+@pytest.mark.rotates("options")
 def test_wait_is_old_only_by_the_live_deadline(options, live_deadline, expected):
     live, old = (in_place(2, 900, progressDeadlineSeconds=seconds) for seconds in (live_deadline, 880))
     new = in_place(2, 900, tag=2, progressDeadlineSeconds=880)

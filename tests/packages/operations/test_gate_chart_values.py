@@ -138,6 +138,7 @@ def test_error_about_a_value_does_not_quote_it(flags):
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.slow("0", "3")
 def test_size_that_fits_is_the_one_that_whole_gates_find(seed, monkeypatch):
     rng = random.Random(seed)
     is_upgrade = seed % 2  # It adds a workload, so that taking it back is no fix.

@@ -231,6 +231,7 @@ def test_revision_number_that_decides_is_a_doubt():
     ],
 )
 @pytest.mark.parametrize("header", [{}, {"servedKinds": {}}])
+@pytest.mark.rotates("header")
 def test_chart_sees_the_version_and_the_apis_of_the_cluster(test, expected, header):
     write_chart(with_cpu(f'ternary "1" "9" ({test})'))
     assert verdict(gate((), "--no-fixes", kubernetesVersion="v1.34.3-eks-1", **header)) == expected

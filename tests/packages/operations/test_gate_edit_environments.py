@@ -64,6 +64,7 @@ def edited_files(files, line=LINE):
     [("prod", STAGING, False), ("prod", {}, True), ("{{ .Values.env }}", STAGING, True)],
     ids=["same path", "one environment", "path for each"],
 )
+@pytest.mark.rotates("source", "name")
 def test_source_is_edited_unless_another_environment_has_it(source, name, path, others, is_edited):
     files = parent(application({"path": path})) | PROD | others | within("prod", source) | within("staging", source)
 

@@ -59,6 +59,7 @@ VICTIMS = {
 
 @pytest.mark.parametrize(("base", "options"), [([], ()), (None, ("--only-new",)), (None, ())])
 @pytest.mark.parametrize(("victims", "expected"), VICTIMS.values(), ids=VICTIMS)
+@pytest.mark.rotates("base", "options")
 def test_unblocked_pod_may_not_displace_others(victims, expected, base, options):
     assert outcome(gate([*TRAINER, *victims], base, [CLAIM], *options)) == expected
 
@@ -173,6 +174,7 @@ def test_deleted_namespace_takes_its_pods():
 
 @pytest.mark.parametrize("output", ["table", "markdown"])
 @pytest.mark.parametrize("fixes", [(), ("--no-fixes",)])
+@pytest.mark.rotates("output")
 def test_report_says_how_to_accept_displaced_pods(fixes, output):
     gate([*TRAINER, *WEB], [], [CLAIM])
     command = ("gate", "-f", "head.json", "--base", "base.json", "-c", "cluster.json", "-o", output, *fixes)

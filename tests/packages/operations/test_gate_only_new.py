@@ -81,6 +81,7 @@ RELEASES = {
 
 
 @pytest.mark.parametrize("name", RELEASES)
+@pytest.mark.rotates("compared")
 def test_release_fails_only_for_what_it_makes_worse(compared, name):
     release, rules = RELEASES[name]
 

@@ -269,6 +269,7 @@ TWO_OWNERS = repository(SMALLER, WEB[0], owners=[flux(), kustomization("rest")])
     ],
     ids=["new workload", "edited ConfigMap", "other Kustomization", "repaired"],
 )
+@pytest.mark.rotates("form")
 def test_refused_object_stops_its_kustomization(changes, verdict, form):
     assert gate(TWO_OWNERS, changes, form, cluster(claim=GROWN))["verdict"] == verdict
 

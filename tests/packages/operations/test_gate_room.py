@@ -50,6 +50,7 @@ def hpa(target, maximum, load=None, minimum=2, field="averageUtilization"):
         (hpa(80, 30), hpa(90, 60), "yes"),
     ],
 )
+@pytest.mark.rotates("others")
 def test_edited_hpa_adds_pods_at_the_recorded_load(live, edited, expected, others):
     assert verdict([WEB, live], [edited, *others]) == expected
 

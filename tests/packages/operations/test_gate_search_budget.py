@@ -37,6 +37,7 @@ def test_meter_counts_all_work_whatever_the_number_of_jobs():
     ids=["more replicas", "more cpu", "short already"],
 )
 @pytest.mark.rotates("options")
+@pytest.mark.slow("more replicas", "short already")
 def test_known_losses_cost_no_tested_first_step(options, cluster, replicas, cpu, monkeypatch):
     case = Case(f"gate --survive nodes=1 {options}", cluster, [m.deployment("web", replicas, m.pod_spec(cpu))])
 

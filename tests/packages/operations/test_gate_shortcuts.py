@@ -58,6 +58,7 @@ def random_change(seed):
 
 
 @pytest.mark.parametrize("seed", range(8))
+@pytest.mark.slow("0", "1", "2")
 def test_lazy_base_gives_the_same_report(gate, monkeypatch, seed):
     arguments = (*random_change(seed), *SURVIVE, "--orders", "6")
     _, lazy = gate(*arguments, nodes=NODES)
@@ -80,6 +81,7 @@ def smaller_size(report):
 
 
 @pytest.mark.parametrize("seed", range(2))
+@pytest.mark.slow("0")
 def test_candidates_share_the_base_and_give_the_same_report(gate, monkeypatch, seed):
     arguments = (*growth_in_short_pool(seed), *WITH_FIXES)
     monkeypatch.setattr(largest_size, "_CYCLES_TO_STEP_UP", 10**6)
@@ -139,6 +141,7 @@ def test_size_is_called_the_largest_only_if_the_next_fails(gate, monkeypatch, se
 
 
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.slow("0", "1", "2")
 def test_skipped_zone_warning_changes_no_report(gate, monkeypatch, seed):
     arguments = (*random_change(seed), "--no-fixes")
     _, brief = gate(*arguments, nodes=NODES)

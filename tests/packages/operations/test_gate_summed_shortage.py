@@ -25,6 +25,7 @@ def survival(result):
 
 @pytest.mark.parametrize("with_base", [True, False])
 @pytest.mark.parametrize("large_count", [1, 2])
+@pytest.mark.rotates("with_base")
 def test_growth_of_the_other_losses_fails(gate, large_count, with_base):
     flags = SURVIVE if with_base else (*SURVIVE, "--only-new")
     nodes = NODES[: 3 + large_count]

@@ -218,6 +218,7 @@ def checkouts(in_tmp_path, monkeypatch):
         ("head/base-rendered.yaml", "base/base-rendered.yaml", None),
     ],
 )
+@pytest.mark.rotates("flag", "base_flag")
 def test_application_may_be_new_or_deleted_but_not_mistyped(strict, checkouts, flag, base_flag, head, base, expected):
     done = strict(flag, head, base_flag, base, "-o", "json")
 

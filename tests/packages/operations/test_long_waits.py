@@ -207,6 +207,7 @@ def with_victims(grace):
 
 @pytest.mark.parametrize("command", ["gate --survive nodes=1", "gate --survive nodes=1 --jobs 2", "check --jobs 2"])
 @pytest.mark.parametrize(("grace", "expected"), [(3600, "doubt"), (300, "yes")])
+@pytest.mark.rotates("command")
 def test_trial_waits_for_its_victim(command, grace, expected):
     report = ask(command, with_victims(grace))
 

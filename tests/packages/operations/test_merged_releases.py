@@ -28,6 +28,8 @@ def codes_of(report, *weights):
 
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain", "preempt", "capacity --target 1"])
 @pytest.mark.parametrize(("edit", "verdict"), [(HUGE, "no"), (MEMORY, "yes")], ids=["too large", "fits"])
+@pytest.mark.rotates("command")
+@pytest.mark.usefixtures("without_fixes")
 def test_every_command_sees_the_kept_field(command, edit, verdict):
     assert upgrade(command, edit).run().report["verdict"] == verdict
 

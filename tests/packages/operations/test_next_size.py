@@ -46,6 +46,7 @@ def change(gate):
 @pytest.mark.parametrize(("sized", "name"), [(vault, "vault"), (agent, "agent"), (defaulted, "web")])
 @pytest.mark.parametrize("flags", [None, (), ("--only-new",)], ids=["base", "alone", "only new"])
 @pytest.mark.usefixtures("certain_answers")
+@pytest.mark.rotates("flags")
 def test_growth_without_rollout_is_a_doubt_if_it_decides(change, limit, sized, name, flags):
     def ask(cpu):
         return change(sized(500), sized(cpu), *limit, *(flags or ()), with_base=flags is None)

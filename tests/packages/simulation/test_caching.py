@@ -62,6 +62,7 @@ def disable_shortcuts(monkeypatch):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.usefixtures("without_fixes")
 def test_drain_and_gate_results_are_the_same_without_caching(ask, monkeypatch, seed):
     def results():
         _, drain = ask(f"drain {ZONE}=a -c cluster.json", cluster=tight_cluster(seed), gate=GATE)
@@ -73,6 +74,7 @@ def test_drain_and_gate_results_are_the_same_without_caching(ask, monkeypatch, s
     assert results() == with_shortcuts
 
 
+@pytest.mark.usefixtures("without_fixes")
 def test_evictions_from_cordoned_nodes_cause_fewer_retries(ask, monkeypatch):
     calls = []
     decide = Scheduler.decide

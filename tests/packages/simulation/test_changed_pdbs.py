@@ -16,6 +16,7 @@ def pdb_that_allows_one(name):
 
 @pytest.mark.parametrize("option", ["-f", "--patch", "--strategic-patch"])
 @pytest.mark.parametrize(("protected", "victims_node"), [("web", "b1"), ("api", "a1")])
+@pytest.mark.rotates("option")
 def test_preemption_spares_the_pods_of_a_pdb_that_a_change_tightens(option, protected, victims_node):
     workloads = [*app("web", "a1", cpu=3000), *app("api", "b1", cpu=3000)]
     pdbs = map(pdb_that_allows_one, ["web", "api"])

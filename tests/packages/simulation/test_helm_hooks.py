@@ -60,6 +60,7 @@ def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
 
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 @pytest.mark.parametrize(("events", "expected"), [("pre-upgrade", 1), ("pre-install", 0)])
+@pytest.mark.usefixtures("without_fixes")
 def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, expected):
     done = helm_hook(events) | {"status": {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}}
     chart = [web(cpu="500m"), helm_hook(events)]

@@ -51,6 +51,7 @@ def verdict(cluster, fix, options=DELETE):
 @pytest.mark.parametrize(
     ("field", "resources"), [("defaultRequest", cpu("5")), ("default", cpu("5", "requests", "limits"))]
 )
+@pytest.mark.usefixtures("without_fixes")
 def test_replacement_gets_the_new_default(kind, field, resources):
     cluster = [*stuck(spec(), spec(resources), kind), limit_range("5", field)]
     assert verdict(cluster, [limit_range("1", field)]) == "yes"

@@ -217,6 +217,8 @@ def test_unchanged_resource_restarts_nothing(name):
         ("pool", "storage.size"),
     ],
 )
+@pytest.mark.rotates("route")
+@pytest.mark.usefixtures("without_fixes")
 def test_growth_needs_a_class_that_expands(name, path, route):
     release = [edited(name, path, "20Gi")]
     assert [apply(name, release, route, expands=expands).exit_code for expands in (True, False)] == [0, 1]
@@ -232,6 +234,7 @@ def test_growth_needs_a_class_that_expands(name, path, route):
         ("leaders", "leaderWorkerTemplate.workerTemplate.spec.containers.0.resources"),
     ],
 )
+@pytest.mark.rotates("route")
 def test_failing_edit_is_set_back(name, path, route):
     fixes = apply(name, [edited(name, path, size("40Gi"))], route).report["fixes"]
     assert "4Gi" in [operation.get("value") for change in fixes[0]["changes"] for operation in change["patch"]]
@@ -367,6 +370,7 @@ def annotated(resource, annotations):
         ("prometheus", {}, {"updateStrategy": {"type": "OnDelete"}}, "resources", size("5Gi")),
     ],
 )
+@pytest.mark.rotates("route")
 def test_setting_holds_back_an_edit(name, annotations, spec, path, value, route):
     resource, objects = RESOURCES[name]
     plain = resource, edited(name, path, value)

@@ -123,6 +123,7 @@ SIZES = WITH_CLAIMS | {
 
 
 @pytest.mark.parametrize("name", SIZES)
+@pytest.mark.usefixtures("without_fixes")
 def test_custom_resources_expand_to_expected_pod_counts_and_requests(ask, name):
     report = ask(SIMULATE, cluster=CLUSTER, release=SIZES[name][0])[1]
     assert totals(report) == SIZES[name][1:]

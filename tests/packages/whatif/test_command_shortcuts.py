@@ -125,6 +125,7 @@ def test_check_names_the_events_that_are_too_large_to_repeat(max_pods, options, 
 
 
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.slow("0")
 def test_search_that_does_not_leap_with_pending_pods_has_the_same_growth(seed, monkeypatch):
     monkeypatch.setattr(search, "_CYCLES_FOR_ORDERS", 1)  # every cluster is large
     rng = random.Random(seed)

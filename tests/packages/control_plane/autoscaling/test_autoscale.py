@@ -324,6 +324,7 @@ def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, clu
 
 
 @pytest.mark.parametrize(("spare", "state"), [(3, "have to wait"), (0, "get stuck")])
+@pytest.mark.usefixtures("without_fixes")
 def test_rollout_is_stuck_only_if_new_nodes_do_not_help(ask, cluster, spare, state):
     ask(SIMULATE, cluster=[*cluster(spare), *running(["na"])], web=deployment(1, cpu="2"))
     text = cli.run(*SIMULATE.split(), "--no-autoscale").text

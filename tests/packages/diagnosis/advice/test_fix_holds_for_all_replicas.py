@@ -465,6 +465,7 @@ def test_fix_verified_for_only_one_pod_says_so(shown):
     ("manifests", "count"),
     [([m.deployment("web", 300, m.pod_spec(4000))], 300), ([pod(name, cpu="4") for name in "xyz"], 3)],
 )
+@pytest.mark.slow("manifests1")
 def test_simulate_adds_nodes_for_all_pods(whole_fixes, manifests, count):
     cluster = [m.node("a"), pod("busy", "a", cpu="4")]
     assert whole_fixes("simulate", cluster, *manifests) == [

@@ -192,6 +192,7 @@ def test_bare_pod_is_released_from_a_node_that_rejects_it(command):
 
 @gallery
 @pytest.mark.parametrize("as_check", [False, True])
+@pytest.mark.rotates("as_check")
 def test_fixes_are_in_the_one_order_and_the_first_needs_each_step(name, as_check, monkeypatch):
     judge_by_fix = {}
     make_fix = Judge.fix

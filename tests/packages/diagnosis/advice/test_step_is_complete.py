@@ -103,7 +103,9 @@ def test_fix_deletes_the_pending_replicas_that_their_controller_does_not_replace
     stateful_set["spec"]["replicas"] = 2
     second = first | {"metadata": first["metadata"] | {"name": "db-1"}}
 
-    report = cli.ask_json(f"explain --kubernetes-version {version}", [m.node("a1"), stateful_set, first, second]).report
+    report = cli.ask_json(
+        f"explain --kubernetes-version {version}", [m.node("a1"), stateful_set, first, second]
+    ).report
 
     fix = next(fix for fix in report["fixes"] if fix["changes"][0]["object"]["kind"] == "StatefulSet")
     assert (fix["proof"], [change["object"]["name"] for change in fix["changes"][1:]]) == ("passes", deleted)

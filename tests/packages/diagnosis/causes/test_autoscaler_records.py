@@ -124,6 +124,7 @@ def doubts_scale_up(ask, command, cluster, *release):
 
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize(("excluded", "is_doubted"), [("c2000.large", False), ("c1000.large", True)])
+@pytest.mark.rotates("command")
 def test_node_that_did_not_help_stops_counting_once_its_pool_excludes_it(ask, command, excluded, is_doubted):
     cluster = karpenter(machine("new", 2000, 6))
     edited = [pool_without(excluded) if obj["kind"] == "NodePool" else obj for obj in cluster]

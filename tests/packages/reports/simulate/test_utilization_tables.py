@@ -31,6 +31,7 @@ def shares(row):
 
 
 @pytest.mark.parametrize(("unchanged", "drawn"), [(0, [True, True]), (1, [True, True]), (3, [False])])
+@pytest.mark.usefixtures("without_fixes")
 def test_all_rows_have_bars_if_any_changed(report, unchanged, drawn):
     load = [replace(row, after=row.before) for row in report.load[:unchanged]] + report.load[unchanged:]
     totals = shown(replace(report, load=load), OutputMedium.TABLE)[0]

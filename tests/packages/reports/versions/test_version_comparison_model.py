@@ -23,6 +23,7 @@ def moved(report, change):
     return replace(report, pods=[replace(item, node=change.get(item.name, item.node)) for item in report.pods])
 
 
+@pytest.mark.usefixtures("without_fixes")
 def test_swapped_deployment_replicas_are_not_a_difference(monkeypatch, request):
     monkeypatch.chdir(request.config.rootpath)
     before = answer()
@@ -32,6 +33,7 @@ def test_swapped_deployment_replicas_are_not_a_difference(monkeypatch, request):
     assert compare_simulations(before, after).same
 
 
+@pytest.mark.usefixtures("without_fixes")
 def test_swapped_statefulset_pods_are_a_difference(monkeypatch, request):
     monkeypatch.chdir(request.config.rootpath)
     before = answer()
@@ -41,6 +43,7 @@ def test_swapped_statefulset_pods_are_a_difference(monkeypatch, request):
     assert [item.pod for item in result.pods] == [f"shop/{first.name}", f"shop/{second.name}"]
 
 
+@pytest.mark.usefixtures("without_fixes")
 def test_replica_on_a_different_node_is_reported_once(monkeypatch, request):
     monkeypatch.chdir(request.config.rootpath)
     before = answer()

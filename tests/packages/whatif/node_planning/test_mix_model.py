@@ -180,6 +180,7 @@ def test_each_pool_is_tried_once_with_each_of_its_counts(monkeypatch, seed):
 
 
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.slow("0")
 def test_pools_cost_the_same_apart_as_together(monkeypatch, seed):
     apart = find_cheapest_mix(*two_pools(seed))
     monkeypatch.setattr(PackingModel, "with_rivals", lambda _, pods: np.ones_like(pods))

@@ -105,6 +105,7 @@ def test_base_excuses_only_the_pool_that_is_no_fuller(replicas, passes):
 
 @pytest.mark.parametrize("options", ["", "--survive nodes=1"])
 @pytest.mark.parametrize("cluster", [[*POOLS, *TRAINER], DILUTED["tainted without pools"]], ids=["pools", "no pools"])
+@pytest.mark.rotates("options")
 def test_tested_fix_meets_all_options(cluster, options):
     release = [web(7), AGENT]
     options += " --allow-caveat fail-mode-assumed"  # the trainer returns only if its failed node is deleted

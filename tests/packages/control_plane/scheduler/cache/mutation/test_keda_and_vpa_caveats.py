@@ -57,6 +57,7 @@ def with_lower_bound(cpu):
     ],
 )
 @pytest.mark.parametrize("verb", ["explain", "capacity", "simulate -f"])
+@pytest.mark.rotates("verb")
 def test_pending_vpa_increase_of_running_pods_is_a_caveat(ask, verb, autoscaler, expected):
     _, report = ask(f"{verb} m.json -c c.json", c=[*nodes(), *running(), autoscaler], m=[deployment(9, "api")])
     assert counting(report, "vpa-update-pending") == expected
