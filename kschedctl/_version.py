@@ -1,3 +1,3 @@
 """The release number, which any layer may import."""
 
-__version__ = "0.16.0"
+__version__ = "0.17.0"
