@@ -32,9 +32,6 @@ OTHER_CAUSE = {
     "scheduler-is-down": _NOT_YET,
     "selected-pool-is-full": "the release has got its pods, and another workload lacks one",
 }
-WEAKER_FIX = {
-    "class-is-not-defined": "the release could still name another class, but its two existing PVCs cannot",
-}
 FIRST_FIX_FAILS = {
     "agent-loses-its-place": _PREEMPTS,
     "class-is-not-defined": _IMMUTABLE,
@@ -100,8 +97,7 @@ def test_retry_has_a_fix_that_is_as_well_tested(problem):
     first = gate(problem, "before")
     retry = gate(problem, "after")
 
-    is_weaker = first.exit_code == 1 and strength_of_fix(retry) < strength_of_fix(first)
-    assert is_weaker == (problem.name in WEAKER_FIX)
+    assert first.exit_code != 1 or strength_of_fix(retry) >= strength_of_fix(first)
     if retry.first_fix is not None and retry.first_fix.is_complete:
         assert gate(problem, "after", f"{with_changes_of(retry.first_fix)} --no-fixes").passes
 

@@ -21,7 +21,6 @@ EXCEPTIONS = {
     "agent-rollout-on-full-node": {"gate": "a gate forbids preemption, so the PriorityClass is its alternative"},
     "both-replicas-in-the-lost-zone": {"gate": _NOT_YET},
     "claim-is-a-helm-hook": {"gate": "the release can still keep the PVC from being deleted"},
-    "class-is-not-defined": {"gate": "the release can still name another class, but an existing PVC cannot"},
     "disk-made-before-the-pod": {"gate": _BY_CHANCE},
     "disk-made-in-another-zone": {"gate": _BY_CHANCE},
     "gpu-group-stays-at-zero": {"gate": "Cluster Autoscaler has yet to record that it declines"},

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import re
 from collections import deque
 from collections.abc import Iterator
@@ -210,15 +211,15 @@ def _syntax_problem(error: YAMLError, document_bytes: bytes, first_line: int) ->
 def _pasting_problem(document_bytes: bytes, error_offset: int, first_line: int) -> YamlProblem | None:
     """Find a code fence or an odd space up to the zero-based line of an error. The parser may stop well after it."""
     text = document_bytes[: _start_of_line(document_bytes, error_offset + 1)].decode(errors="replace")
-    lines = text.removeprefix("\ufeff").split("\n")
-    for offset, line in enumerate(lines):
+    odd_space = None
+    for offset, line_with_end in enumerate(io.StringIO(text.removeprefix("\ufeff"))):
+        line = line_with_end.removesuffix("\n")
         if is_code_fence(line.lstrip() if offset == error_offset else line):  # a block scalar may hold one
             return YamlProblem(first_line + offset, "this line is a code fence of Markdown, not YAML", FENCE_HINT)
+        if _ODD_SEPARATOR.search(line):
+            odd_space = YamlProblem(first_line + offset, f"this line has {odd_space_in(line)}", SPACE_HINT)
     # One in a value is harmless, so it is the cause only if the parser gets further with ordinary spaces.
-    offsets = [offset for offset, line in enumerate(lines) if _ODD_SEPARATOR.search(line)]
-    if not (offsets and _parses_beyond(ODD_SPACE.sub(" ", text), error_offset)):
-        return None
-    return YamlProblem(first_line + offsets[-1], f"this line has {odd_space_in(lines[offsets[-1]])}", SPACE_HINT)
+    return odd_space if odd_space and _parses_beyond(ODD_SPACE.sub(" ", text), error_offset) else None
 
 
 def _parses_beyond(text: str, offset: int) -> bool:

@@ -278,7 +278,7 @@ def test_comment_and_screen_stay_within_their_limits(gate, run):
     comment = Path("comment.md").read_text()
 
     assert len(lines) <= 40, done.out
-    assert any("Next step:" in line for line in lines[:24])
+    assert any("Next step" in line for line in lines[:24])
     assert len(comment) <= 60_000
     assert comment.count("<details>") == comment.count("</details>") > 0
     assert_fits(gate([], [app(f"w{i}", 1, 70) for i in range(70)])[0].out)

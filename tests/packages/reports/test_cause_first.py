@@ -89,10 +89,9 @@ def test_output_with_cloud_node_names_fits_80_columns(report, golden, command):
 def test_already_pending_pods_have_their_own_label(report, command):
     out = report(command, objects=[STALE]).stdout
 
-    assert re.search(
-        r"Already pending: +default/stale|default/stale is already pending",
-        report(command, "--no-fixes", "-o", "wide", objects=[STALE]).text,
-    )
+    label = "Left out: pending pod" if command == "shrink" else "Already pending:"
+    wide = report(command, "--no-fixes", "-o", "wide", objects=[STALE]).text
+    assert f"{label} default/stale" in wide or "default/stale is already pending" in wide
     assert ("--ignore-pending" in out) == (command in FAILED_BY_HOPELESS_POD)
 
 

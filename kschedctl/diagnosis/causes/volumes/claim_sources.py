@@ -9,7 +9,12 @@ from __future__ import annotations
 from msgspec import Struct
 
 from kschedctl.control_plane.scheduler.volumes.claims import ClaimUse
-from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, expand_stateful_set, pod_ordinal
+from kschedctl.control_plane.workloads.stateful_set import (
+    claim_name,
+    desired_ordinals,
+    expand_stateful_set,
+    pod_ordinal,
+)
 from kschedctl.diagnosis.causes.steps.context import FixContext
 from kschedctl.diagnosis.causes.steps.edits import ControllerEffect, Edit, ObjectPatch, PodPatch, Reference
 from kschedctl.diagnosis.causes.volumes.pvc_helpers import volume_index
@@ -80,8 +85,9 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
     for template_index, template in enumerate(stateful_set.spec.volume_claim_templates):
         if claim.name == f"{template.name}-{context.pod.name}":
             others = _claims_of_other_replicas(context, stateful_set, template, claim)
-            siblings = [other for other in others if other is not None and other.spec == claim.spec]
-            if claim_exists and not (_is_like_template(claim, template) and (siblings or None in others)):
+            siblings = [other for other in others if other.spec == claim.spec]
+            will_get_more = len(others) + 1 < len(desired_ordinals(stateful_set))
+            if claim_exists and not (_is_like_template(claim, template) and (siblings or will_get_more)):
                 break
             note = "an existing StatefulSet must be recreated"
             if claim_exists:
@@ -110,18 +116,18 @@ def _is_like_template(claim: PersistentVolumeClaim, template: PersistentVolumeCl
 
 def _claims_of_other_replicas(
     context: FixContext, stateful_set: StatefulSet, template: PersistentVolumeClaim, claim: PersistentVolumeClaim
-) -> list[PersistentVolumeClaim | None]:
-    """Return the PVC that each other replica has from a template, or None if it has yet to get one."""
-    names = (f"{template.name}-{stateful_set.name}-{ordinal}" for ordinal in desired_ordinals(stateful_set))
-    objects = context.cluster.objects
-    claims = (objects.find(PersistentVolumeClaim, name, claim.namespace) for name in names if name != claim.name)
-    return [other if _exists_in_cluster(other) else None for other in claims]
+) -> list[PersistentVolumeClaim]:
+    """Return the PVCs that the other replicas already have from a template, lowest ordinal first."""
+    claims = filter(_exists_in_cluster, context.cluster.objects.all(PersistentVolumeClaim).values())
+    others = {other.name: other for other in claims if other.namespace == claim.namespace and other.name != claim.name}
+    desired = desired_ordinals(stateful_set)  # There may be a billion.
+    ordinals = sorted(ordinal for ordinal in set(map(pod_ordinal, others)) if ordinal in desired)
+    names = (claim_name(stateful_set, template, ordinal) for ordinal in ordinals)
+    return [others[name] for name in names if name in others]
 
 
-def _exists_in_cluster(claim: PersistentVolumeClaim | None) -> bool:
+def _exists_in_cluster(claim: PersistentVolumeClaim) -> bool:
     """Return whether a PVC is from the real cluster, and not just from a manifest or a simulated controller."""
-    if claim is None:
-        return False
     return bool(claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound")
 
 
