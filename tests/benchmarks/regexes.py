@@ -21,7 +21,7 @@ SHORT = 2_000
 LONG = 20_000
 MAX_RATIO = 40
 """For ten times the text, linear growth gives a ratio of 10 and quadratic growth 100."""
-PIECES = [*'a0-/( ,\n\\"[', "a-", "a.", "1 ", "aA", "a:", "a\n", " \n", "{{", "e1", "x=", " ("]
+PIECES = [*'a0-/( ,\n\\"[', "a-", "a.", "1 ", "aA", "a:", "a\n", " \n", "{{", "e1", "x=", " (", "11s"]
 SEARCHES = ("search", "sub", "split", "finditer", "findall")
 
 

@@ -138,13 +138,11 @@ def cases_of_checks():
             yield pytest.param(case, id=f"{check_id}: {name}", marks=marks)
 
 
-@pytest.mark.parametrize("half", range(2))
 @pytest.mark.parametrize("case", list(cases_of_checks()))
-@pytest.mark.rotates("half")
-def test_no_failed_list_changes_a_verdict_unnoticed(case, half):
+def test_no_failed_list_changes_a_verdict_unnoticed(case):
     with failing_lists() as loaded_types:
         verdict = case.report()["verdict"]
-    for kind in [kind for kind in OPTIONAL_KINDS if kind.type in loaded_types][half::2]:
+    for kind in (kind for kind in OPTIONAL_KINDS if kind.type in loaded_types):
         with failing_lists(kind), case.environment():
             result = cli.run(*case.arguments, "--no-fixes", "-o", "json", exit_codes=(0, 1, 2))
         if not result.stdout:  # the question names such an object
