@@ -207,6 +207,7 @@ def compared_objects(side):
 
 
 @pytest.mark.parametrize("name", REPOSITORIES)
+@pytest.mark.slow("Argo CD: values", "Argo CD: set", "Flux: val", "Helm", "Kustomize", "Plain")
 def test_recipe_sees_the_value_that_wins(follow, charts, name):
     section = name.partition(":")[0]
     files = REPOSITORIES[name]
@@ -216,6 +217,7 @@ def test_recipe_sees_the_value_that_wins(follow, charts, name):
 
 
 @pytest.mark.parametrize("name", ["Argo CD: values", "Flux: valuesFrom", "Helm", "Kustomize", "Plain manifests"])
+@pytest.mark.slow("Argo CD", "Flux", "Plain")
 def test_application_may_be_added_or_deleted_but_not_mistyped(follow, name):
     section = name.partition(":")[0]
     files = REPOSITORIES[name]

@@ -95,12 +95,12 @@ def test_every_command_keeps_its_verdict_and_warns(command, monkeypatch):
 
 
 @pytest.mark.filterwarnings("ignore::kschedctl.errors.SuggestionWarning")
+@pytest.mark.parametrize("part", PARTS_OF_A_SEARCH)
 @pytest.mark.parametrize("name", causes.CASES)
-def test_error_in_any_part_of_the_search_keeps_the_verdict_for_every_cause(name, in_tmp_path):
+@pytest.mark.rotates("part")
+def test_error_in_any_part_of_the_search_keeps_the_verdict_for_every_cause(name, part, in_tmp_path, monkeypatch):
     case = causes.CASES[name]
     expected = verdict_of(case.run("--no-fixes"))
+    break_function(monkeypatch, PARTS_OF_A_SEARCH[part])
 
-    for part, function in PARTS_OF_A_SEARCH.items():
-        with pytest.MonkeyPatch.context() as patch:
-            break_function(patch, function)
-            assert verdict_of(case.run()) == expected, part
+    assert verdict_of(case.run()) == expected
